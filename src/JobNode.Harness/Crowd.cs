@@ -9,11 +9,16 @@ namespace JobNode.Harness;
 /// <summary>
 /// Clients on slow links, whose requests are valid and large. A node may delay or refuse them, but must answer each.
 /// </summary>
+/// <param name="from">Their address, which decides whose quota their jobs use.</param>
 /// <param name="settings">The query of the jobs that they send.</param>
 /// <param name="listing">The path of a large answer.</param>
-internal sealed class Crowd(string settings, string listing)
+internal sealed class Crowd(IPAddress from, string settings, string listing)
 {
     private const int SliceBytes = 64 << 10;
+
+    /// <summary>Shorter than an upload, so all hold memory together. Arriving at once, they would use up a small machine's CPU,
+    /// and the nodes would hold elections.</summary>
+    private const int ArrivalMs = 2_500;
 
     private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(2);
     private static readonly byte[] LongLine = Encoding.ASCII.GetBytes($"{{\"data\":\"{new string('A', 5_000_000)}\"}}\n");
@@ -25,19 +30,23 @@ internal sealed class Crowd(string settings, string listing)
     /// <summary>The number of requests by their status. Those that got none count as "broken".</summary>
     public IReadOnlyDictionary<string, int> Answers => _answers;
 
-    /// <summary>Makes twelve requests per unit of size, all at once. Their bodies add up to 14 MB per unit.</summary>
+    /// <summary>Makes twelve overlapping requests per unit of size. Their bodies add up to 14 MB per unit.</summary>
     public Task VisitAsync(IPEndPoint node, int size)
     {
         const string UrlEncoded = "Content-Type: application/x-www-form-urlencoded\r\n";
         (int Count, Func<Task> Call)[] kinds =
         [
-            (1, () => CallAsync(node, $"POST /jobs?{settings}", "", LongLine, pauseMs: 20)),
+            (1, () => CallAsync(node, $"POST /jobs?{settings}", "", LongLine, pauseMs: 40)),
             (1, () => CallAsync(node, $"POST /jobs?{settings}", "Content-Encoding: gzip\r\n", CompressedLine, pauseMs: 0)),
-            (4, () => CallAsync(node, $"POST /enqueue?{settings}", UrlEncoded, Form, pauseMs: 100)),
+            (4, () => CallAsync(node, $"POST /enqueue?{settings}", UrlEncoded, Form, pauseMs: 200)),
             (4, () => CallAsync(node, $"GET {listing}", "", [], pauseMs: 50)),
             (2, () => CallAsync(node, "GET /openapi.json", "", [], pauseMs: 50)),
         ];
-        return Task.WhenAll(kinds.SelectMany(kind => Enumerable.Range(0, size * kind.Count).Select(_ => kind.Call())));
+        return Task.WhenAll(kinds.SelectMany(kind => Enumerable.Range(0, size * kind.Count).Select(async index =>
+        {
+            await RealTime.DelayAsync(ArrivalMs * index / (size * kind.Count));
+            await kind.Call();
+        })));
     }
 
     public override string ToString() =>
@@ -57,7 +66,9 @@ internal sealed class Crowd(string settings, string listing)
     private async Task CallAsync(IPEndPoint node, string request, string headers, byte[] body, int pauseMs)
     {
         using var timeout = new CancellationTokenSource(Timeout, TimeProvider.System);
-        using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { ReceiveBufferSize = SliceBytes / 2 };
+        using var socket = new Socket(from.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        socket.ReceiveBufferSize = SliceBytes / 2;
+        socket.Bind(new IPEndPoint(from, 0));
         string status = "broken";
         try
         {

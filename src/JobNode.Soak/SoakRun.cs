@@ -28,7 +28,8 @@ internal sealed class SoakRun : IDisposable
     private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(1);
 
     private readonly Ledger _ledger = new();
-    private readonly Crowd _crowd = new($"iterations={Folder.Iterations}&batch={Folder.Batch}", "/jobs?limit=1000");
+    private readonly Crowd _crowd =
+        new(IPAddress.Loopback, $"iterations={Folder.Iterations}&batch={Folder.Batch}", "/jobs?limit=1000");
     private readonly SoakPlan _plan;
     private readonly Voters _voters;
     private readonly SoakClient _client;

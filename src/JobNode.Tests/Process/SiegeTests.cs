@@ -61,7 +61,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         List<double> quiet = await WorkAsync(cluster, Length / 4);
 
         const string Short = "{\"text\":\"a\",\"iterations\":2}\n";
-        var crowd = new Crowd("iterations=2", "/jobs?limit=1000");
+        var crowd = new Crowd(IPAddress.Parse("127.0.2.1"), "iterations=2", "/jobs?limit=1000");
         Task[] siege =
         [
             GatherAsync(crowd, cluster),
