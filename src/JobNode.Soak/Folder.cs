@@ -42,13 +42,16 @@ internal sealed class Folder(Voters voters, SoakClient client)
     private async Task SendAndCompareAsync(TimeSpan delay)
     {
         await Task.Delay(delay);
+
+        // The producer may send nothing meanwhile, so its last enqueue counts too.
+        bool wasRefused = client.Refusal is not null;
         int refusals = client.Refusals.Values.Sum();
         try
         {
             SoakException.ThrowIf(await SendAsync() != _ids, "jobs are lost or doubled: a repeated folder got other IDs");
             Repeats++;
         }
-        catch (InvalidOperationException error) when (client.Refusals.Values.Sum() > refusals)
+        catch (InvalidOperationException error) when (wasRefused || client.Refusals.Values.Sum() > refusals)
         {
             Console.WriteLine($"         the folder was refused: {error.Message.Trim()}");
         }
