@@ -276,6 +276,8 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await using var cluster = new ClusterUnderTest(3);
         Journey journey = await Journey.StartAsync(cluster, output, 0, 1, 2);
 
+        // The other two are a majority, and may have committed the last job without the survivor.
+        await journey.UntilHasAllJobsAsync(1);
         await StopAsync(cluster);
         cluster.Wipe(0);
         cluster.Wipe(2);
@@ -377,6 +379,10 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
         public async Task EnqueueAsync(int node) => _accepted.Add(await cluster.EnqueueAsync(node));
 
+        public Task UntilHasAllJobsAsync(int node) => Wait.UntilAsync(
+            () => cluster.JobsOf(node).Read(tables => tables.Jobs.Count) == _accepted.Count,
+            $"node {node} has all {_accepted.Count} jobs");
+
         /// <summary>Starts any of these nodes that are stopped, and asserts that they become the voters and hold all
         /// jobs.</summary>
         public async Task EndAsync(params int[] voters)
@@ -386,9 +392,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
             await EnqueueAsync(voters[^1]);
             foreach (int voter in voters)
             {
-                await Wait.UntilAsync(
-                    () => cluster.JobsOf(voter).Read(tables => tables.Jobs.Count) == _accepted.Count,
-                    $"node {voter} has all {_accepted.Count} jobs");
+                await UntilHasAllJobsAsync(voter);
             }
 
             string[] pulled = [.. (await cluster.PullAsync(voters[0], 100)).Select(job => job.Id).Order()];
