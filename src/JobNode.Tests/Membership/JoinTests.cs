@@ -6,12 +6,35 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
+using JobNode.Transport;
 
 namespace JobNode.Tests.Membership;
 
 /// <summary>A joining node is eventually promoted, despite its own failures or those of other candidates.</summary>
 public sealed class JoinTests
 {
+    [Fact]
+    public async Task A_wiped_node_whose_leader_is_lost_before_its_first_report_learns_of_the_lost_quorum()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        int wiped = (leader + 1) % 3;
+        await cluster.StopAsync(wiped);
+        cluster.Wipe(wiped);
+        cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
+        await cluster.StartAsync(wiped);
+        await Wait.UntilAsync(() => cluster.Get<ClusterIdentity>(wiped).Id.Length > 0, "the wiped node has found the leader");
+
+        await cluster.StopAsync(leader);
+        cluster.Wipe(leader);
+        await cluster.StartAsync(leader);
+
+        await cluster.UntilSaysAsync(wiped, "jobnode recover --data-dir");
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(3)] // Version 0.8.2 raised the term of such a node with each start.

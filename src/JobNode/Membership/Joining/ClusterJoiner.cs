@@ -153,9 +153,16 @@ internal sealed partial class ClusterJoiner(
             if (reply.BootstrapIds.Contains(directory.NodeId))
             {
                 await BootstrapAsync(reply.BootstrapIds);
+                return true;
             }
 
-            return true;
+            // The leader may be lost before its first report names the voters, and QuorumWatch needs those to diagnose that.
+            if (!addresses.HasVoters)
+            {
+                await Task.Delay(PollInterval, time, token);
+            }
+
+            return addresses.HasVoters;
         }
 
         _blocker = await bootstrap.FindBlockerAsync(others, replies, token);
