@@ -47,8 +47,24 @@ public sealed class RetryTests
         Assert.Equal(1, run.Code);
     }
 
+    [Theory]
+    [InlineData("batches", "{\"batches\":[]}")]
+    [InlineData("jobs --json", "{\"jobs\":[]}")]
+    [InlineData("events --json", "[]")]
+    public async Task A_listing_repeats_a_read_that_was_crowded_out_but_no_other(string command, string answer)
+    {
+        (CliRun served, _) = await RunAsync(command, answer, 503, "1", failures: 2, "overloaded");
+        (CliRun crowded, double[] delays) = await RunAsync(command, answer, 503, "1", int.MaxValue, "overloaded");
+        (CliRun down, double[] none) = await RunAsync(command, answer, 503, "1", int.MaxValue, "no-quorum");
+
+        Assert.Equal(0, served.Code);
+        Assert.Contains("is busy with other large requests. Retrying.", served.Errors);
+        Assert.Equal((4, 2), (crowded.Code, delays.Length));
+        Assert.Equal((4, 0), (down.Code, none.Length));
+    }
+
     private static async Task<(CliRun, double[] Delays)> RunAsync(
-        string command, string answer, int status, string? retryAfter, int failures)
+        string command, string answer, int status, string? retryAfter, int failures, string problem = "busy")
     {
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
@@ -58,7 +74,7 @@ public sealed class RetryTests
             }
 
             http.Response.Headers.RetryAfter = retryAfter;
-            return FakeNode.ProblemOf("busy", http.Response.StatusCode = status);
+            return FakeNode.ProblemOf(problem, http.Response.StatusCode = status);
         });
         node.Status = TestStatus.StatusOf(TestStatus.Node(node.Address, "leader")) with { Queue = new(0, 0, 1, 0, 0) };
         var clock = new RecordingClock();
