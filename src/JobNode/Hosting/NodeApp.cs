@@ -68,9 +68,13 @@ internal static class NodeApp
             var logger = kestrel.ApplicationServices.GetRequiredService<ILogger<ConnectionLimits>>();
             PortBinding.Listen(kestrel, options.Listen, port =>
             {
-                new ConnectionLimits(options.MaxConnections, time, logger).UseOn(port);
+                var limits = new ConnectionLimits(options.MaxConnections, time, logger);
+                limits.UseOn(port);
                 AddFeatures(port, ListenerKind.Api);
-                certificates.UseOnApiPort(port);
+
+                // Small windows slow an upload from far away, and HTTP/1.1 has none. A client with many requests at once still
+                // gets HTTP/2, because it could otherwise run out of connections.
+                certificates.UseOnApiPort(port, connection => ReadAhead.HasSmallWindows && limits.HasFewSiblings(connection));
             });
             PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {
