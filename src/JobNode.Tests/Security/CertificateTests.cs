@@ -4,7 +4,6 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using JobNode.Harness;
-using JobNode.Hosting;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Support;
@@ -80,7 +79,7 @@ public sealed class CertificateTests : IDisposable
         TlsFiles files = _cluster.Make("a");
         var options = new NodeOptions { DataDirectory = "", ApiTls = files };
         var certificates = new Certificates(options, _authFailures, _time, _log.For<Certificates>());
-        await using WebApplication node = await StartAsync(port => certificates.UseOnApiPort(port, _ => false));
+        await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
         string first = await GetSerialNumberAsync(node);
 
         await File.WriteAllTextAsync(files.Certificate, "half a certifi");
@@ -92,28 +91,6 @@ public sealed class CertificateTests : IDisposable
         _time.Advance(TimeSpan.FromSeconds(2));
         Assert.NotEqual(first, await GetSerialNumberAsync(node));
         Assert.Contains("Reloaded the changed API certificate", _log.Lines.Last());
-    }
-
-    [Fact]
-    public async Task A_client_gets_the_preferred_http1_unless_it_needs_http2_or_has_many_connections()
-    {
-        var options = new NodeOptions { DataDirectory = "", ApiTls = _cluster.Make("a") };
-        var certificates = new Certificates(options, _authFailures, _time, _log.For<Certificates>());
-        var limits = new ConnectionLimits(max: 128, _time, _log.For<ConnectionLimits>());
-        await using WebApplication node = await StartAsync(port =>
-        {
-            limits.UseOn(port);
-            certificates.UseOnApiPort(port, limits.HasFewSiblings);
-        });
-        using HttpClient first = NewClient(), exacting = NewClient(), third = NewClient();
-        exacting.DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact;
-
-        Assert.Equal("HTTP/1.1", await first.GetStringAsync(UrlOf(node)));
-        Assert.Equal("HTTP/2", await exacting.GetStringAsync(UrlOf(node)));
-        Assert.Equal("HTTP/2", await third.GetStringAsync(UrlOf(node)));
-
-        static HttpClient NewClient() =>
-            ClientOf(new() { RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null });
     }
 
     [Fact]

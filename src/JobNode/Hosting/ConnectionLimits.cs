@@ -25,16 +25,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
     private readonly List<ConnectionContext> _overflow = [];
     private int _count;
 
-    private int MaxPerAddress => _max / 4;
-
     public void UseOn(ListenOptions port) => port.Use(next => connection => ServeAsync(connection, next));
-
-    /// <summary>Whether a connection's address holds at most a sixteenth of its share, this connection included.</summary>
-    public bool HasFewSiblings(ConnectionContext connection)
-    {
-        using Lock.Scope scope = _lock.EnterScope();
-        return _byAddress.GetValueOrDefault(AddressOf(connection)) <= MaxPerAddress / 16;
-    }
 
     /// <summary>Middleware that limits an overflow connection to one request, and rejects all but health checks.</summary>
     public static Task CheckAsync(HttpContext http, RequestDelegate next)
@@ -53,12 +44,9 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
         return Problems.TooManyConnections().ExecuteAsync(http);
     }
 
-    private static IPAddress AddressOf(ConnectionContext connection) =>
-        (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
-
     private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
-        IPAddress address = AddressOf(connection);
+        IPAddress address = (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
         bool isOverflow = !TryAccept(connection, address);
         try
         {
@@ -82,7 +70,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
     {
         using Lock.Scope scope = _lock.EnterScope();
         int fromAddress = _byAddress.GetValueOrDefault(address);
-        bool isAddressFull = fromAddress >= MaxPerAddress;
+        bool isAddressFull = fromAddress >= _max / 4;
         if (_count < _max && !isAddressFull)
         {
             _count++;

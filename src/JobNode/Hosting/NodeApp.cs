@@ -68,13 +68,9 @@ internal static class NodeApp
             var logger = kestrel.ApplicationServices.GetRequiredService<ILogger<ConnectionLimits>>();
             PortBinding.Listen(kestrel, options.Listen, port =>
             {
-                var limits = new ConnectionLimits(options.MaxConnections, time, logger);
-                limits.UseOn(port);
+                new ConnectionLimits(options.MaxConnections, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Api);
-
-                // Small windows slow an upload from far away, and HTTP/1.1 has none. A client with many requests at once still
-                // gets HTTP/2, because it could otherwise run out of connections.
-                certificates.UseOnApiPort(port, connection => ReadAhead.HasSmallWindows && limits.HasFewSiblings(connection));
+                certificates.UseOnApiPort(port);
             });
             PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {

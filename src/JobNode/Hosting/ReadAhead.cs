@@ -26,15 +26,13 @@ internal sealed class ReadAhead(NodeOptions options, IOptionsFactory<SocketTrans
     /// </summary>
     public static int BlockBytes => AffordableBytes < MaxSocketBytes ? MinBytes / 4 : MaxSocketBytes;
 
-    /// <summary>Whether <see cref="LimitWindows"/> goes below Kestrel's default, as it does below about 2 GiB.</summary>
-    public static bool HasSmallWindows { get; } = AffordableBytes < new Http2Limits().InitialStreamWindowSize;
-
     /// <summary>What the node can afford per upload: 64 KiB in a container of 512 MiB, and 256 KiB in one of 1 GiB.</summary>
     private static long AffordableBytes => Math.Max((MemoryShares.HeapBytes - (256 << 20)) / 2048, MinBytes);
 
     /// <summary>
     /// HTTP/2 reads ahead by its windows, and clients can use it only with TLS. The windows hold for both ports, and a snapshot
     /// travels at one per round trip. So a node that is large enough for large snapshots keeps Kestrel's default.
+    /// A small one cannot prefer HTTP/1.1 instead: clients that multiplex would run out of connections.
     /// </summary>
     public static void LimitWindows(Http2Limits http2, NodeOptions options)
     {

@@ -85,9 +85,7 @@ internal sealed class Certificates(
     /// Enables HTTPS if the API has a certificate. Plain HTTP connections are still accepted, so that their clients get an error
     /// message instead of a failed handshake.
     /// </summary>
-    /// <param name="port">The API port.</param>
-    /// <param name="prefersHttp1">Selects the connections that get HTTP/1.1 if they offer HTTP/2 too.</param>
-    public void UseOnApiPort(ListenOptions port, Func<ConnectionContext, bool> prefersHttp1)
+    public void UseOnApiPort(ListenOptions port)
     {
         if (_api is not null)
         {
@@ -102,12 +100,9 @@ internal sealed class Certificates(
             });
             port.UseHttps(new TlsHandshakeCallbackOptions
             {
-                OnConnection = handshake => ValueTask.FromResult(new SslServerAuthenticationOptions
+                OnConnection = _ => ValueTask.FromResult(new SslServerAuthenticationOptions
                 {
                     ServerCertificateContext = _api.Current.Context,
-                    ApplicationProtocols = prefersHttp1(handshake.Connection)
-                        ? [SslApplicationProtocol.Http11, SslApplicationProtocol.Http2]
-                        : [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11],
                 }),
             });
 
