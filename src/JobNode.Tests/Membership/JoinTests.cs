@@ -35,6 +35,25 @@ public sealed class JoinTests
         await cluster.UntilSaysAsync(wiped, "jobnode recover --data-dir");
     }
 
+    [Fact]
+    public async Task A_node_whose_only_peer_is_lost_before_its_first_report_says_so_and_joins_when_that_returns()
+    {
+        await using var cluster = new ClusterUnderTest(
+            2, adapt: (options, node) => options with { Peers = [.. options.Peers.Take(node)] });
+        await cluster.StartAsync(0);
+        await cluster.EnqueueAsync(0);
+        cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
+        await cluster.StartAsync(1);
+        await Wait.UntilAsync(() => cluster.Get<ClusterIdentity>(1).Id.Length > 0, "the new node has found the leader");
+
+        await cluster.StopAsync(0);
+        await cluster.UntilSaysAsync(1, "lost contact with its cluster while joining");
+        cluster.Network.BrokenPath = null;
+        await cluster.StartAsync(0);
+
+        await cluster.UntilVotersAsync(0, 1);
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(3)] // Version 0.8.2 raised the term of such a node with each start.

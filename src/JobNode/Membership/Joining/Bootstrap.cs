@@ -130,9 +130,11 @@ internal sealed class Bootstrap(
     /// <summary>Blocks the bootstrap if this node has belonged to a cluster, whose voters may merely be down.</summary>
     private string DescribeFormerCluster()
     {
-        string voters = string.Join(", ", addresses.LastVoterAddresses.Order().DefaultIfEmpty("unknown"));
-        return $"This node belongs to a cluster that has no leader. Start its voters ({voters}), or name their new addresses in "
-            + $"--peers. Otherwise, see {Manual.Link("docs/troubleshooting.md#no-leader")}.";
+        string voters = string.Join(", ", addresses.LastVoterAddresses.Order());
+        string advice = voters.Length > 0
+            ? $"This node belongs to a cluster that has no leader. Start its voters ({voters}), or name their new addresses in"
+            : "This node lost contact with its cluster while joining. Start the nodes that it was given, or name others in";
+        return $"{advice} --peers. Otherwise, see {Manual.Link("docs/troubleshooting.md#no-leader")}.";
     }
 
     /// <summary>Returns the reason why this node cannot bootstrap with <see cref="Peers"/>, or null if they all agree.</summary>
