@@ -1,8 +1,10 @@
 using System.Buffers;
 using System.Text;
+using System.Text.Json;
 using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Jobs.Sharing;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api.Parsing;
 
@@ -62,6 +64,37 @@ public sealed class JsonJobParserTests
     [InlineData("\\u002B/+/\\r\\n\\r\\nYQ==")]
     public void Base64_is_accepted_in_all_common_variants(string data) => Assert.Equal(
         [0xfb, 0xff, 0xbf, (byte)'a'], Read(Encoding.UTF8.GetBytes($"{{\"data\":\"{data}\",\"iterations\":1}}")).Data.ToArray());
+
+    [Theory]
+    [Seeds(200, quick: 200)]
+    public void Long_values_are_decoded_within_their_line(int seed)
+    {
+        var random = new Random(seed);
+        byte[] data = new byte[(3072 * random.Next(5)) + random.Next(random.Next(2) == 0 ? 4 : 3072)];
+        random.NextBytes(data);
+        string plain = Convert.ToBase64String(data);
+        int cut = random.Next(plain.Length + 1);
+        string[] variants =
+        [
+            plain, plain.TrimEnd('='), $"{plain}\n", plain.Insert(cut, "    "), plain.Insert(cut, "\n"),
+            plain[..cut] + plain[cut..].Replace('+', '-').Replace('/', '_'),
+            Convert.ToBase64String(data, Base64FormattingOptions.InsertLineBreaks),
+        ];
+        Assert.All(variants, variant => Assert.Equal(data, Decode("data", variant)));
+        Assert.Throws<ProblemException>(() => Decode("data", plain.Insert(cut, "*")));
+        Assert.Throws<ProblemException>(() => Decode("data", $"{plain.TrimEnd('=')[..(data.Length / 3 * 4)]}YQ==AAAA"));
+
+        string text = string.Concat(random.GetItems(["a", "bcdefgh", "\n", "\"", "\\", "\u00e9", "\U0001F600"], data.Length));
+        Assert.Equal(Encoding.UTF8.GetBytes(text), Decode("text", text));
+
+        static byte[] Decode(string field, string value)
+        {
+            byte[] line = Encoding.UTF8.GetBytes($"{{\"{field}\":\"{JsonEncodedText.Encode(value)}\",\"iterations\":1}}");
+            ReadOnlyMemory<byte> decoded = Read(line).Data;
+            Assert.True(decoded.IsEmpty || decoded.Span.Overlaps(line));
+            return decoded.ToArray();
+        }
+    }
 
     [Theory]
     [InlineData("{\"text\":\"a\",\"iterations\":3,\"bacth\":\"x\"}", "did you mean \"batch\"")]

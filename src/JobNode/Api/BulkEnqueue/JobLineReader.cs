@@ -117,8 +117,6 @@ internal sealed class JobLineReader(
             }
         }
 
-        // Only the decoded data is needed from here on.
-        lines.Clear();
         await Task.WhenAll(hashing);
         memory.Settle(hasRoom ? unconsumedBytes : 0);
         return chunk;

@@ -58,7 +58,7 @@ internal sealed class JsonJobParser
 
     /// <summary>
     /// Parses an object returned by <see cref="TryTake"/>. <paramref name="defaults"/> holds the request-wide settings. Errors
-    /// include the line number.
+    /// include the line number. The data is decoded in place, which overwrites <paramref name="json"/>.
     /// </summary>
     /// <returns>The job, and the data to hash unless the line gives the digest.</returns>
     public static (NewJob Job, ReadOnlyMemory<byte>? Data) Parse(
@@ -126,16 +126,16 @@ internal sealed class JsonJobParser
                 continue;
             }
 
-            Memory<byte> value = reader.ValueIsEscaped
-                ? Unescape(ref reader)
-                : json.AsMemory((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
+            // Decoding only shortens a value, so it needs no second array, which a nearly full heap may have no room for.
+            Memory<byte> value = json.AsMemory((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
+            value = reader.ValueIsEscaped ? value[..reader.CopyString(value.Span)] : value;
             if (data is not null)
             {
                 throw new ProblemException(Problems.LineInvalid(
                     $"A job has either \"data\" (base64), \"text\" or \"digest\", and only once, {Example}."));
             }
 
-            data = field.Type == FieldType.Base64 ? FromBase64(value.Span) : value;
+            data = field.Type == FieldType.Base64 ? value[..DecodeBase64(value.Span)] : value;
             isDigest = field.Name == "digest";
         }
 
@@ -196,34 +196,59 @@ internal sealed class JsonJobParser
             $"\"digest\" must be the {function.Title} of the data, as {2 * function.DigestBytes} hex digits."));
     }
 
-    private static Memory<byte> Unescape(ref Utf8JsonReader reader)
+    /// <summary>Decodes base64 or base64url in place, with or without padding.</summary>
+    /// <returns>The length of the data.</returns>
+    private static int DecodeBase64(Span<byte> text)
     {
-        byte[] text = GC.AllocateUninitializedArray<byte>(reader.ValueSpan.Length);
-        return text.AsMemory(0, reader.CopyString(text));
-    }
-
-    /// <summary>Decodes base64 or base64url, with or without padding. It may overwrite the text, to avoid a copy.</summary>
-    private static ReadOnlyMemory<byte> FromBase64(Span<byte> text)
-    {
-        byte[] data = GC.AllocateUninitializedArray<byte>(Base64.GetMaxDecodedFromUtf8Length(text.Length + 3));
-        if (Base64.DecodeFromUtf8(text, data, out _, out int length) == OperationStatus.Done)
+        int read = 0;
+        int written = 0;
+        if (TryDecodeSlices(text, ref read, ref written))
         {
-            return data.AsMemory(0, length);
+            return written;
         }
 
-        text.Replace((byte)'-', (byte)'+');
-        text.Replace((byte)'_', (byte)'/');
-        text = RemoveWhitespace(text).TrimEnd((byte)'=');
-        int wholeGroups = text.Length / 4 * 4;
-        string lastGroup = wholeGroups == text.Length ? "" : Encoding.Latin1.GetString(text[wholeGroups..]).PadRight(4, '=');
-        if (Base64.DecodeFromUtf8(text[..wholeGroups], data, out _, out length, isFinalBlock: false) != OperationStatus.Done
-            || !Convert.TryFromBase64String(lastGroup, data.AsSpan(length), out int lastLength))
+        Span<byte> rest = text[read..];
+        rest.Replace((byte)'-', (byte)'+');
+        rest.Replace((byte)'_', (byte)'/');
+        rest = RemoveWhitespace(rest).TrimEnd((byte)'=');
+        int end = read + (rest.Length / 4 * 4);
+        Span<byte> tail = text.Slice(end, rest.Length % 4);
+        string lastGroup = tail.IsEmpty ? "" : Encoding.Latin1.GetString(tail).PadRight(4, '=');
+        if (rest.Contains((byte)'=')
+            || !TryDecodeSlices(text[..end], ref read, ref written)
+            || !Convert.TryFromBase64String(lastGroup, text[written..], out int lastLength))
         {
             throw new ProblemException(Problems.LineInvalid(
                 "\"data\" is not base64: correct it, or put plain text in \"text\"."));
         }
 
-        return data.AsMemory(0, length + lastLength);
+        return written + lastLength;
+    }
+
+    /// <summary>
+    /// Decodes standard base64 to the start of its own text, and stops before the first slice that has anything else. .NET's
+    /// method for decoding in place is not vectorized, and destroys a text that it rejects.
+    /// </summary>
+    private static bool TryDecodeSlices(Span<byte> text, ref int read, ref int written)
+    {
+        const int SliceBytes = 4 << 10;
+        Span<byte> decoded = stackalloc byte[SliceBytes];
+        while (read < text.Length)
+        {
+            Span<byte> slice = text[read..Math.Min(read + SliceBytes, text.Length)];
+            bool isLast = read + slice.Length == text.Length;
+            OperationStatus status = Base64.DecodeFromUtf8(slice, decoded, out _, out int length, isLast);
+            if (status != OperationStatus.Done || (!isLast && length != SliceBytes / 4 * 3))
+            {
+                return false;
+            }
+
+            decoded[..length].CopyTo(text[written..]);
+            read += slice.Length;
+            written += length;
+        }
+
+        return true;
     }
 
     private static Span<byte> RemoveWhitespace(Span<byte> text)
