@@ -46,7 +46,7 @@ internal sealed class JsonJobParser
             length = body.Length;
         }
 
-        json = body.Slice(0, length).ToArray();
+        json = Copy(body.Slice(0, length));
         body = body.Slice(length);
         Line += json.AsSpan().Count((byte)'\n');
         _scanned = 0;
@@ -78,6 +78,23 @@ internal sealed class JsonJobParser
             string reason = error.Message.Split(" LineNumber")[0].TrimEnd('.');
             throw new ProblemException(Problems.LineInvalid(
                 $"This is not valid JSON ({Query.Excerpt(reason)}). Write each job as JSON, {Example}.").AtLine(line));
+        }
+    }
+
+    /// <summary>
+    /// In a container, .NET can refuse an array of several megabytes while half of the heap is free: it keeps free regions of
+    /// other sizes committed, and those count towards the limit. Only an aggressive collection releases them.
+    /// </summary>
+    private static byte[] Copy(in ReadOnlySequence<byte> line)
+    {
+        try
+        {
+            return line.ToArray();
+        }
+        catch (OutOfMemoryException)
+        {
+            GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+            return line.ToArray();
         }
     }
 
@@ -126,7 +143,7 @@ internal sealed class JsonJobParser
                 continue;
             }
 
-            // Decoding only shortens a value, so it needs no second array, which a nearly full heap may have no room for.
+            // Decoding only shortens a value, so it needs no second array, which the allowance would not count.
             Memory<byte> value = json.AsMemory((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
             value = reader.ValueIsEscaped ? value[..reader.CopyString(value.Span)] : value;
             if (data is not null)
