@@ -63,6 +63,15 @@ public sealed class RetryTests
         Assert.Equal((4, 0), (down.Code, none.Length));
     }
 
+    [Theory]
+    [InlineData("results --batch b")]
+    [InlineData("config get")]
+    public async Task A_command_with_retries_of_its_own_makes_no_more_attempts_under_overload(string command)
+    {
+        (CliRun run, double[] delays) = await RunAsync(command, "[]", 503, "1", int.MaxValue, "overloaded");
+        Assert.Equal((4, 5), (run.Code, delays.Length));
+    }
+
     private static async Task<(CliRun, double[] Delays)> RunAsync(
         string command, string answer, int status, string? retryAfter, int failures, string problem = "busy")
     {

@@ -241,7 +241,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
     {
         try
         {
-            id = await ShortIds.ExpandAsync(api, id, cancellation);
+            id = await api.RetryOverloadAsync(() => ShortIds.ExpandAsync(api, id, cancellation), cancellation);
         }
         catch (Exception failure) when (failure.IsCommandFailure && File.Exists(id))
         {

@@ -11,9 +11,6 @@ namespace JobNode.Cli.Http;
 /// <summary>The client library's connection as commands use it: it returns raw JSON for <c>--json</c>.</summary>
 internal sealed class ApiClient(Connection connection) : IDisposable
 {
-    /// <summary>A command that fails at once during an outage still repeats a read that was only crowded out.</summary>
-    private const int OverloadAttempts = 3;
-
     public Connection Connection => connection;
 
     /// <summary>The saved login that the connection uses, or null.</summary>
@@ -68,13 +65,7 @@ internal sealed class ApiClient(Connection connection) : IDisposable
             IdempotencyKey = key,
             Preference = ownJobs ? ApiHeaders.OwnJobs : preference,
         };
-        var retries = new RetryPolicy(Time)
-        {
-            Attempts = method == HttpMethod.Get ? OverloadAttempts : 1,
-            IsFinal = (failure, _) => failure.Kind != "overloaded",
-            OnOutage = failure => connection.Warn($"{failure.Node} is busy with other large requests. Retrying."),
-        };
-        string json = await retries.RunAsync(() => connection.SendAsync(request, ReadAsync, cancellation), cancellation);
+        string json = await connection.SendAsync(request, ReadAsync, cancellation);
         connection.Nodes.RefreshIfDue();
         return json.TrimEnd();
 

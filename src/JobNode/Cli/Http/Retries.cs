@@ -11,6 +11,9 @@ internal static class Retries
     /// <summary>This many attempts outlast an election. They are counted, not timed, because a single one may be slow.</summary>
     public const int DefaultAttempts = 6;
 
+    /// <summary>Each of these waits ten seconds at the node.</summary>
+    private const int OverloadAttempts = 3;
+
     /// <summary>A consumer may make room at any moment, so the delay that the node asks for is ignored.</summary>
     private static readonly TimeSpan RoomPollInterval = TimeSpan.FromSeconds(2);
 
@@ -68,6 +71,15 @@ internal static class Retries
                 return true;
             },
             cancellation);
+
+    /// <summary>For a command that fails at once during an outage: it still repeats a read that was only crowded out.</summary>
+    public static Task<T> RetryOverloadAsync<T>(this ApiClient api, Func<Task<T>> read, CancellationToken cancellation) =>
+        new RetryPolicy(api.Time)
+        {
+            Attempts = OverloadAttempts,
+            IsFinal = (failure, _) => failure.Kind != "overloaded",
+            OnOutage = failure => api.Connection.Warn($"{failure.Node} is busy with other large requests. Retrying."),
+        }.RunAsync(read, cancellation);
 
     /// <summary>Whether a node refuses for longer than a user should wait in silence. A refused line names no delay.</summary>
     private static bool IsLongRefusal(JobNodeException failure) => failure switch

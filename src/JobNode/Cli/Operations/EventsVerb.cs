@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
+using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Http;
 using Spectre.Console;
@@ -31,7 +32,8 @@ internal static class EventsVerb
             string query = parsed.GetValue(last) is { } span
                 ? string.Create(CultureInfo.InvariantCulture, $"?last={span.TotalSeconds}s")
                 : "";
-            string json = await api.SendAsync(HttpMethod.Get, $"/events{query}", cancellation);
+            string json = await api.RetryOverloadAsync(
+                () => api.SendAsync(HttpMethod.Get, $"/events{query}", cancellation), cancellation);
             if (parsed.AsJson)
             {
                 await parsed.Out.WriteLineAsync(json);

@@ -46,7 +46,9 @@ internal static class Batches
             try
             {
                 string next = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
-                page = await api.GetAsync(path + next, ApiJson.Default.BatchPage, cancellation, selection.PrefersOwnJobs);
+                page = await api.RetryOverloadAsync(
+                    () => api.GetAsync(path + next, ApiJson.Default.BatchPage, cancellation, selection.PrefersOwnJobs),
+                    cancellation);
             }
             catch (JobNodeException failure) when (cursor is null && failure.Problem?.Type == "/problems/parameter-invalid")
             {

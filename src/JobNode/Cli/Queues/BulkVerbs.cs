@@ -118,7 +118,7 @@ internal static class BulkVerbs
     private static async Task ChangeOneAsync(
         string verb, string route, string typedId, ParseResult parsed, ApiClient api, CancellationToken cancellation)
     {
-        string id = await ShortIds.ExpandAsync(api, typedId, cancellation);
+        string id = await api.RetryOverloadAsync(() => ShortIds.ExpandAsync(api, typedId, cancellation), cancellation);
         if (verb == "cancel")
         {
             // Cancelling a single job is idempotent, so it needs no key.

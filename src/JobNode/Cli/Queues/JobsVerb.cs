@@ -93,7 +93,7 @@ internal static class JobsVerb
     private static async Task DescribeAsync(
         ParseResult parsed, ApiClient api, string id, int index, CancellationToken cancellation)
     {
-        string wholeId = await ShortIds.ExpandAsync(api, id, cancellation);
+        string wholeId = await api.RetryOverloadAsync(() => ShortIds.ExpandAsync(api, id, cancellation), cancellation);
         string path = $"/jobs/{JobSelection.ParseId(wholeId)}";
         string json = await api.SendAsync(HttpMethod.Get, path, cancellation);
         if (parsed.AsJson)
@@ -170,7 +170,8 @@ internal static class JobsVerb
         do
         {
             string next = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
-            string json = await api.SendAsync(HttpMethod.Get, query + next, cancellation, ownJobs: selection.PrefersOwnJobs);
+            string json = await api.RetryOverloadAsync(
+                () => api.SendAsync(HttpMethod.Get, query + next, cancellation, ownJobs: selection.PrefersOwnJobs), cancellation);
             JobPage page = Responses.Parse(json, ApiJson.Default.JobPage);
             if (parsed.AsJson)
             {
