@@ -144,6 +144,7 @@ internal sealed class JsonJobParser
             }
 
             // Decoding only shortens a value, so it needs no second array, which the allowance would not count.
+            // CopyString does not promise that its destination may overlap its source, so a test checks that.
             Memory<byte> value = json.AsMemory((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
             value = reader.ValueIsEscaped ? value[..reader.CopyString(value.Span)] : value;
             if (data is not null)

@@ -132,9 +132,11 @@ internal sealed class Bootstrap(
     {
         string voters = string.Join(", ", addresses.LastVoterAddresses.Order());
         string advice = voters.Length > 0
-            ? $"This node belongs to a cluster that has no leader. Start its voters ({voters}), or name their new addresses in"
-            : "This node lost contact with its cluster while joining. Start the nodes that it was given, or name others in";
-        return $"{advice} --peers. Otherwise, see {Manual.Link("docs/troubleshooting.md#no-leader")}.";
+            ? $"This node belongs to a cluster that has no leader. Start its voters ({voters}), or name their new addresses in "
+                + "--peers."
+            : "This node lost contact with its cluster while joining. Start the nodes that it was given, or name others in "
+                + "--peers.";
+        return $"{advice} Otherwise, see {Manual.Link("docs/troubleshooting.md#no-leader")}.";
     }
 
     /// <summary>Returns the reason why this node cannot bootstrap with <see cref="Peers"/>, or null if they all agree.</summary>

@@ -118,8 +118,8 @@ internal sealed partial class ClusterJoiner(
         return null;
     }
 
-    /// <summary>Bootstraps a cluster with other empty nodes, or returns once an existing cluster has a leader, which takes care
-    /// of promoting this node.</summary>
+    /// <summary>Bootstraps a cluster with other empty nodes, or returns once this node has heard from an existing
+    /// cluster's leader, which takes care of promoting it.</summary>
     private async Task JoinOrBootstrapAsync(string[] others, CancellationToken token)
     {
         while (!await TryJoinOrBootstrapAsync(others, token))
