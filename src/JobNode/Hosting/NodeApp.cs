@@ -5,6 +5,7 @@ using JobNode.Api.Proxying;
 using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
+using JobNode.Hosting.Http2;
 using JobNode.Hosting.Telemetry;
 using JobNode.Membership;
 using JobNode.Membership.Config;
@@ -51,13 +52,14 @@ internal static class NodeApp
         var telemetry = new OtlpVariables(Environment.GetEnvironmentVariables());
         builder.Configuration.AddInMemoryCollection(telemetry.Configuration);
         builder.Logging.AddNodeLogging(options, isTerminal: !Console.IsOutputRedirected);
+        var windows = new StreamWindows(options);
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {
             // --max-body is enforced instead.
             kestrel.Limits.MaxRequestBodySize = null;
             kestrel.Limits.RequestHeadersTimeout = options.IdleTimeout;
             RequestLimits.Raise(kestrel.Limits);
-            ReadAhead.LimitWindows(kestrel.Limits.Http2, options);
+            windows.Configure(kestrel.Limits.Http2);
 
             // Slow uploads are allowed. Stalled ones are aborted by Uploads.WithIdleTimeout.
             kestrel.Limits.MinRequestBodyDataRate = null;
@@ -71,6 +73,7 @@ internal static class NodeApp
                 new ConnectionLimits(options.MaxConnections, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Api);
                 certificates.UseOnApiPort(port);
+                windows.UseOn(port);
             });
             PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {
@@ -98,6 +101,7 @@ internal static class NodeApp
             .AddSingleton<IMemoryPoolFactory<byte>>(
                 provider => new ReceiveBuffers(ReadAhead.BlockBytes, provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<IConnectionListenerFactory, ReadAhead>()
+            .AddSingleton(windows)
             .AddRuntime(clock, failureClock ?? clock)
             .AddStorage(directory)
             .AddSecurity()
@@ -124,6 +128,7 @@ internal static class NodeApp
     /// <summary>Routing comes before every check, so that each can go by the endpoint that will serve the request.</summary>
     private static void UseMiddleware(WebApplication app, OwnAddresses self)
     {
+        app.Services.GetRequiredService<StreamWindows>().UseOn(app);
         app.Use(new RefusalSeries().LimitAsync);
         app.Use(LeaderProxy.AcceptForwardedAsync);
         app.Use((http, next) =>

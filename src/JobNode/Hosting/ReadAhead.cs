@@ -1,7 +1,6 @@
 using System.Net;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Options;
 
@@ -27,25 +26,7 @@ internal sealed class ReadAhead(NodeOptions options, IOptionsFactory<SocketTrans
     public static int BlockBytes => AffordableBytes < MaxSocketBytes ? MinBytes / 4 : MaxSocketBytes;
 
     /// <summary>What the node can afford per upload: 64 KiB in a container of 512 MiB, and 256 KiB in one of 1 GiB.</summary>
-    private static long AffordableBytes => Math.Max((MemoryShares.HeapBytes - (256 << 20)) / 2048, MinBytes);
-
-    /// <summary>
-    /// HTTP/2 reads ahead by its windows, and clients can use it only with TLS. The windows hold for both ports, and a snapshot
-    /// travels at one per round trip. So a node that is large enough for large snapshots keeps Kestrel's default.
-    /// A small one cannot prefer HTTP/1.1 instead: clients that multiplex would run out of connections.
-    /// </summary>
-    public static void LimitWindows(Http2Limits http2, NodeOptions options)
-    {
-        if (options.ApiTls is null)
-        {
-            return;
-        }
-
-        http2.InitialStreamWindowSize = (int)Math.Min(AffordableBytes, http2.InitialStreamWindowSize);
-
-        // Waiting streams must not use up the window of their connection. Kestrel reopens that only once half of it was read.
-        http2.InitialConnectionWindowSize = 2 * http2.MaxStreamsPerConnection * http2.InitialStreamWindowSize;
-    }
+    public static long AffordableBytes => Math.Max((MemoryShares.HeapBytes - (256 << 20)) / 2048, MinBytes);
 
     public bool CanBind(EndPoint endpoint) => endpoint is IPEndPoint address && address.Port == options.Listen.Port;
 

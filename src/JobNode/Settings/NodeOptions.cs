@@ -88,6 +88,9 @@ internal sealed record NodeOptions
     /// <summary>The memory that all requests may hold together; null for a share of the heap.</summary>
     public long? AllowanceBytes { get; init; }
 
+    /// <summary>The receive window that an HTTP/2 upload starts with; null for what the heap affords.</summary>
+    public int? StreamWindowBytes { get; init; }
+
     /// <summary>Triggers a snapshot after this many log entries, regardless of their size.</summary>
     public int EntriesPerSnapshot { get; init; } = 200_000;
 

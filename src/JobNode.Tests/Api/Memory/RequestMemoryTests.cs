@@ -6,6 +6,7 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Api.Memory;
 using JobNode.Client.Api;
+using JobNode.Hosting.Http2;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
@@ -199,13 +200,15 @@ public sealed class RequestMemoryTests
         }
     }
 
-    [Fact]
-    public async Task Waiting_streams_do_not_block_an_upload_on_their_connection()
+    [Theory]
+    [InlineData(64 << 10)]
+    [InlineData(StreamWindows.LargeBytes)]
+    public async Task Waiting_streams_do_not_block_an_upload_on_their_connection(int window)
     {
         const int Streams = 90;
         using var certificates = new CertificateFolder();
-        await using ClusterUnderTest cluster =
-            await StartAsync(adapt: options => options with { ApiTls = certificates.Make("a"), ApiAlsoPlain = true });
+        await using ClusterUnderTest cluster = await StartAsync(
+            adapt: options => options with { ApiTls = certificates.Make("a"), ApiAlsoPlain = true, StreamWindowBytes = window });
         using var handler = new SocketsHttpHandler();
         handler.SslOptions.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
         using var http2 = new HttpClient(handler) { BaseAddress = new Uri($"https://{cluster.OptionsOf(0).Listen}") };
