@@ -77,6 +77,21 @@ public sealed class StreamWindowsTests : IDisposable
         await AssertHashedAsync(cluster, Encoding.UTF8.GetString(answer), Encoding.ASCII.GetBytes(new string('a', Frames)));
     }
 
+    /// <summary>Some clients read no answer before they have sent everything, and overlook the reset of their stream.</summary>
+    [Theory]
+    [InlineData("/enqueue?iterations=many")]
+    [InlineData("/enqeue")]
+    [InlineData("/status")]
+    public async Task A_refused_upload_can_be_sent_to_its_end(string path)
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        await using SslStream tls = await ConnectAsync(cluster);
+        await BeginUploadAsync(tls, stream: 1, path);
+        await ReadUntilAsync(tls, FrameType.Data, stream: 1);
+        await tls.WriteAsync(Frame(FrameType.Data, 0, stream: 1, new byte[FrameBytes]));
+        Assert.InRange(await ReadIncrementAsync(tls, stream: 1), FrameBytes, StreamWindows.LargeBytes);
+    }
+
     /// <summary>More uploads than large windows, on one connection. Each kind reads its body in another way.</summary>
     [Fact]
     public async Task Uploads_of_every_kind_and_size_arrive_whole()
@@ -187,9 +202,9 @@ public sealed class StreamWindowsTests : IDisposable
     }
 
     /// <summary>Sends the headers as HPACK's literals.</summary>
-    private static async Task BeginUploadAsync(SslStream tls, int stream)
+    private static async Task BeginUploadAsync(SslStream tls, int stream, string path = "/enqueue?iterations=1")
     {
-        string[] fields = [":method", "PUT", ":scheme", "https", ":authority", "localhost", ":path", "/enqueue?iterations=1"];
+        string[] fields = [":method", "PUT", ":scheme", "https", ":authority", "localhost", ":path", path];
         string block = string.Concat(fields.Chunk(2).Select(
             field => $"\0{(char)field[0].Length}{field[0]}{(char)field[1].Length}{field[1]}"));
         await tls.WriteAsync(Frame(FrameType.Headers, EndHeaders, stream, Encoding.ASCII.GetBytes(block)));

@@ -3,6 +3,7 @@ using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Runtime;
+using JobNode.Security;
 using JobNode.Settings.Text;
 using JobNode.Storage;
 
@@ -13,7 +14,7 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
 {
     public Problem Problem => problem;
 
-    /// <summary>Middleware that turns exceptions into problems, and releases the request's memory.</summary>
+    /// <summary>Middleware that turns exceptions and bare errors into problems, and releases the request's memory.</summary>
     public static async Task HandleAsync(HttpContext http, RequestDelegate next)
     {
         PipeReader body = http.Request.BodyReader;
@@ -42,6 +43,12 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
             }
 
             await problem.ExecuteAsync(http);
+        }
+
+        bool isBareError = http.Response is { HasStarted: false, StatusCode: >= 400, ContentLength: null, ContentType: null };
+        if (isBareError && ListenerKind.Of(http) == ListenerKind.Api)
+        {
+            await Problems.WriteForStatusAsync(http);
         }
 
         if (http.Response.HasStarted && http.Response.StatusCode >= StatusCodes.Status400BadRequest)

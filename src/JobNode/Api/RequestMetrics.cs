@@ -51,18 +51,12 @@ internal static class RequestMetrics
             description: "HTTP requests rejected, by problem type");
     }
 
-    /// <summary>Middleware that records request counts and latency. It also adds a problem body to bare error statuses.</summary>
+    /// <summary>Middleware that records request counts and latency.</summary>
     public static async Task CountAsync(HttpContext http, RequestDelegate next)
     {
         TimeProvider time = http.Time;
         long startedAt = time.GetTimestamp();
         await next(http);
-        bool isBareError = http.Response is { HasStarted: false, StatusCode: >= 400, ContentLength: null, ContentType: null };
-        if (isBareError)
-        {
-            await Problems.WriteForStatusAsync(http);
-        }
-
         string route = RouteOf(http);
         StrongBox<long> count =
             Requests.GetOrAdd((route, LabelOf(http.Request.Method), http.Response.StatusCode), _ => new StrongBox<long>());
