@@ -16,9 +16,15 @@ internal sealed class FrameRelay : IAsyncDisposable
     /// <summary>One TLS record. A larger batch would be a second copy of an answer that a slow client has not read.</summary>
     private const int FlushBytes = 16 << 10;
 
-    /// <summary>Kestrel's flush ends only once its frames were sent, so its backpressure and its timeouts still work.</summary>
-    private static readonly PipeOptions Unbuffered =
-        new(pauseWriterThreshold: 1, resumeWriterThreshold: 1, useSynchronizationContext: false);
+    /// <summary>
+    /// Kestrel's flush ends only once its frames were sent, so its backpressure and its timeouts still work. They are relayed on
+    /// its thread, because a switch would cost small requests a fifth of their throughput.
+    /// </summary>
+    private static readonly PipeOptions Unbuffered = new(
+        readerScheduler: PipeScheduler.Inline,
+        pauseWriterThreshold: 1,
+        resumeWriterThreshold: 1,
+        useSynchronizationContext: false);
 
     private readonly Pipe _frames = new(Unbuffered);
 
