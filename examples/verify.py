@@ -40,14 +40,17 @@ def unreadable(line: int, reason: str) -> NoReturn:
 
 
 def read_lines(path: str) -> Iterator[tuple[int, str]]:
-    """Accepts what editors and shells make of a text: UTF-16, a byte order mark, other line ends and other white space."""
+    """Reads UTF-8, or the UTF-16 that PowerShell writes, with any line ends and white space."""
     with open(path, "rb") as file:
         raw = file.read()
-    encoding = "utf-16-le" if raw[:1] == b"\xff" or raw[1:2] == b"\0" else "utf-16-be" if raw[:1] in (b"\xfe", b"\0") else "utf-8"
+    encoding = "utf-16" if raw.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
     # The wrong file may have millions of lines or words, so they are split on demand.
     text = io.TextIOWrapper(io.BytesIO(raw), encoding, "replace")
-    lines = (line.lstrip("\ufeff") for part in text for line in part.splitlines())
-    return ((number, " ".join(line.split(maxsplit=3))) for number, line in enumerate(lines, 1) if line.strip())
+    for number, line in enumerate((line for part in text for line in part.splitlines()), 1):
+        if "\0" in line:
+            give_up(f"Cannot verify: line {number} of the proof has a NUL byte. If it is the right file, save it as UTF-8.")
+        if words := line.lstrip("\ufeff").split(maxsplit=3):
+            yield number, " ".join(words)
 
 
 def read(path: str) -> tuple[str, list[Point]]:

@@ -378,11 +378,10 @@ export declare class Cluster {
      */
     process(handler: Handler, options?: ProcessOptions): Promise<void>;
     /**
-     * Yields `count` results as they complete. Deprecated unless `count` is Infinity: use `process`.
+     * Yields `count` results as they complete, or all for Infinity.
      *
      * A result counts as processed when the loop asks for the next one. If the loop ends otherwise, the current result counts as
-     * failed, so `ack` it before a `break`. But the last of `count` results is acknowledged however the loop ends, unless it has
-     * been delivered before. Leases, retries and warnings are those of `process`.
+     * failed, so `ack` it before a `break`, and after a lone `next`. Leases, retries and warnings are those of `process`.
      * @param {number} count @param {{ batch?: string, client?: string, lease?: number }} options @returns {AsyncGenerator<Result>}
      */
     results(count: number, options?: {
@@ -456,8 +455,9 @@ export declare class Cluster {
     /**
      * Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
      *
-     * At least one of these is required, and none may be empty or undefined. Without `ids`, `client` or `allClients`, a caller
-     * that has jobs selects only its own. `dryRun` only counts the jobs; repeat the call with its `dryRunId` to change no others.
+     * At least one of these is required, and none may be empty or undefined. Without `ids`, `client` or `allClients`, only the
+     * caller's jobs are selected, and a `batch` that has only others' jobs throws Refused.
+     * `dryRun` only counts the jobs; repeat the call with its `dryRunId` to change no others.
      * @param {Selection} selection
      */
     cancelJobs(selection: Selection): Promise<Change>;

@@ -213,7 +213,7 @@ const enumerate = names => names.slice(0, 10).join(", ") + (names.length > 10 ? 
  */
 
 /**
- * Without either, a caller that has jobs selects only its own.
+ * Without either, the caller's own jobs are selected. If it has none, a read selects everybody's.
  * @typedef {object} OwnerFilter
  * @property {string} [client]
  * @property {boolean} [allClients]
@@ -370,6 +370,9 @@ function urlOf(node, scheme) {
 /** @param {string} name @returns {string} */
 const httpsUrlOf = name => urlOf(name, "https:");
 
+/** @param {string} name @returns {boolean} */
+const isLoopback = name => /^(localhost|127(\.\d+){3}|::1)$/.test(endpointOf(name).host);
+
 /** @param {string[]} names @returns {boolean} */
 const areHttps = names => names.every(name => httpsUrlOf(name).startsWith("https:"));
 
@@ -522,7 +525,7 @@ const TLS_HINTS = [
   [/CERT_COMPUTE_ONLY/, " Use the address of a voter."],
   [/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID/, " Check this machine's clock, or replace the node's --api-cert."],
   [/CERT_ALTNAME/, " Use a name that is in the node's certificate, or issue one for this name."],
-  [/^ERR_SSL_|^EPROTO$/, " If the node has no --api-cert, use http://."],
+  [/^ERR_SSL_|^EPROTO$/, " If the node has no --api-cert, use http://, which is unencrypted."],
 ];
 
 /** A failover or an election takes less, and is not worth a warning. */
@@ -560,10 +563,20 @@ const isUnknownToNode = ({ kind, message }) =>
 
 /** @typedef {Error & { code?: string, cause?: any }} Failure */
 
-/** A response tells more than a rejected certificate, and that more than silence. @param {Failure} failure @returns {number} */
+/** @param {Failure} failure @returns {string} */
+const codeOf = failure => (failure.cause ?? failure).code ?? "";
+
+/** Says what to do about a TLS error; empty for any other. @param {Failure} failure @returns {string} */
+const tlsHintOf = failure => TLS_HINTS.find(([codes]) => codes.test(codeOf(failure)))?.[1] ?? "";
+
+/**
+ * A response tells most, then a rejected certificate, then another failed handshake, and silence least.
+ * @param {Failure} failure @returns {number}
+ */
 function rankOf(failure) {
-  if (failure instanceof Refused) return 2;
-  return /CERT|UNABLE_TO_/.test((failure.cause ?? failure).code ?? "") ? 1 : 0;
+  if (failure instanceof Refused) return 3;
+  if (/CERT|UNABLE_TO_/.test(codeOf(failure))) return 2;
+  return tlsHintOf(failure) ? 1 : 0;
 }
 
 /** Reports each outage once, however many requests meet it, and then its end. */
@@ -1056,7 +1069,9 @@ class Nodes {
       return false;
     }
     const advertised = nodes.filter(each => !each.computeOnly).map(each => each.apiAddress ?? "");
-    const addresses = advertised.filter(Boolean).map(address => urlOf(address, new URL(reporter).protocol));
+    // A node that was given for HTTPS must not get the token over HTTP, because another one has answered that way.
+    const others = advertised.filter(address => address && !this.given.includes(httpsUrlOf(address)));
+    const addresses = others.map(address => urlOf(address, new URL(reporter).protocol));
     // A node without a leader, or a new leader, may not know every node yet.
     const isPartial = !leader || nodes.length === 0 || !advertised.every(Boolean);
     if (isSameCluster && isPartial) {
@@ -1160,6 +1175,16 @@ const scopeOf = ({ client, allClients }) => client || allClients ? { isOwn: fals
 function required(name, value) {
   if (!`${value ?? ""}`.trim()) throw new TypeError(`${name} is empty. An empty value never means all jobs.`);
   return `${value}`;
+}
+
+/**
+ * Escapes an ID or a name for a URL's path, where it must not select another route.
+ * @param {string} name @param {unknown} value
+ */
+function segmentOf(name, value) {
+  const text = required(name, value);
+  if (text === "." || text === "..") throw new TypeError(`${name} cannot be "${text}", which the path of a URL cannot hold.`);
+  return encodeURIComponent(text);
 }
 
 /** @param {string} method @param {unknown} options @param {string[]} known @returns {string | undefined} */
@@ -1619,6 +1644,11 @@ class Http {
     return { headers: this.#token && !this.withholdsToken ? [["Authorization", `Bearer ${this.#token}`]] : [], ...trust };
   }
 
+  /** A token from a variable counts only after `configure`. @returns {boolean} */
+  get hasToken() {
+    return Boolean(this.#token);
+  }
+
   /** @param {string} text @returns {boolean} */
   isToken(text) {
     return text !== "" && text === this.#token;
@@ -1760,7 +1790,7 @@ class Connection {
     if (caFile && !isNode) throw new TypeError("caFile needs Node.js: add the CA to the browser's trusted certificates instead.");
     this.#names = nodes === undefined ? [] : splitAddresses(nodes);
     this.#hasCa = Boolean(caFile);
-    const given = this.#listGiven([DEFAULT_NODE], caFile ? "https:" : "http:");
+    const given = this.#listGiven([DEFAULT_NODE]);
     this.#nodes = new Nodes(given, new Http(token, caFile, given));
     this.#retryTimeoutMs = 1000 * retryTimeout;
   }
@@ -1770,16 +1800,22 @@ class Connection {
     return ` ${this.#nodes.http.login?.origin ?? this.#hint}`.trimEnd();
   }
 
-  /** @param {string[]} defaults @param {string} scheme @returns {string[]} */
-  #listGiven(defaults, scheme) {
-    const urls = (this.#names.length > 0 ? this.#names : defaults).map(node => urlOf(node, scheme));
+  /**
+   * @param {string[]} defaults @param {(name: string) => boolean} isPlain Whether an address without a scheme means HTTP.
+   * @returns {string[]}
+   */
+  #listGiven(defaults, isPlain = () => false) {
+    const urls = (this.#names.length > 0 ? this.#names : defaults).map(name => urlOf(name, isPlain(name) ? "http:" : "https:"));
     // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
     return [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
   }
 
   /** This must precede the first request, since a constructor cannot await files. */
   async #configure() {
-    await this.#nodes.http.configure();
+    const { http } = this.#nodes;
+    await http.configure();
+    // An address without a scheme means HTTPS if there is a CA, or if a token would otherwise cross the network unencrypted.
+    this.#nodes = new Nodes(this.#listGiven([DEFAULT_NODE], name => !this.#hasCa && (!http.hasToken || isLoopback(name))), http);
     if (isNode) await this.#findLogin();
   }
 
@@ -1788,7 +1824,7 @@ class Connection {
     const { http } = this.#nodes, lookup = new LoginLookup(this.#names, this.#hasCa, text => http.isToken(text));
     const login = http.login ?? await lookup.find();
     if (login && !http.login) {
-      const given = this.#listGiven(login.nodes, "https:");
+      const given = this.#listGiven(login.nodes);
       this.#nodes = new Nodes(given, await http.withLogin(login, this.#names.length > 0 || !login.isOfUser ? given : []));
     }
     this.#hint = login ? "" : lookup.hint;
@@ -1801,7 +1837,7 @@ class Connection {
     const { login } = nodes.http;
     if (!login?.isOfUser) return;
     await login.follow(reporter, status);
-    nodes.given = this.#listGiven(login.nodes, "https:");
+    nodes.given = this.#listGiven(login.nodes);
   }
 
   /** What a worker thread needs to send requests of its own. */
@@ -1915,7 +1951,7 @@ class Connection {
   #chooseFailure(failures, last) {
     const current = [...failures].filter(([address]) => address === last || this.#nodes.given.includes(address));
     const [[node, failure]] = current.sort(([, a], [, b]) => rankOf(b) - rankOf(a));
-    if (!this.#origin || failure instanceof Refused) return failure;
+    if (!(this.#origin || tlsHintOf(failure)) || failure instanceof Refused) return failure;
     return Object.defineProperty(failure, "message", { value: this.#describeUnreachable(node, failure), writable: true });
   }
 
@@ -1983,9 +2019,7 @@ class Connection {
 
   /** @param {string} node @param {Failure} error @returns {string} */
   #describeUnreachable(node, error) {
-    const cause = error.cause ?? error, { code = "" } = cause;
-    const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
-    const text = `${node} is unreachable (${messageOf(cause).trim()}).${hint}${this.#origin}`;
+    const text = `${node} is unreachable (${messageOf(error.cause ?? error).trim()}).${tlsHintOf(error)}${this.#origin}`;
     if (!this.#nodes.http.login?.isOfUser) return text;
     return `${text} If all its addresses have changed, run 'jobnode login' with an invitation from `
       + "'jobnode invite client NAME --scopes SCOPE,SCOPE'.";
@@ -3245,7 +3279,7 @@ function jobKeys(connection, key, limit) {
     if (size === undefined) return individual;
     if (jobs === 0 || jobs === 500 || bytes >= 8 << 20) {
       [first, jobs, bytes] = [index, 0, 0];
-      wasSplit = await connection.call("GET", `/jobs/${encodeURIComponent(`key:${individual}`)}`, {}, { limit })
+      wasSplit = await connection.call("GET", `/jobs/${segmentOf("key", `key:${individual}`)}`, {}, { limit })
         .then(Boolean, error => error instanceof Refused ? false : Promise.reject(error));
     }
     jobs++;
@@ -3502,8 +3536,6 @@ const MAX_IDS = 100;
 
 /** The key of an `enqueueMany` call that was given none. It names the call's sender, and the prefix of its jobs' keys. */
 const GENERATED_KEY = /^generated:([\da-f]+):([\da-f-]+)$/;
-
-let hasWarnedOfResults = false;
 
 class Cluster {
   #connection;
@@ -3786,31 +3818,23 @@ class Cluster {
   }
 
   /**
-   * Yields `count` results as they complete. Deprecated unless `count` is Infinity: use `process`.
+   * Yields `count` results as they complete, or all for Infinity.
    *
    * A result counts as processed when the loop asks for the next one. If the loop ends otherwise, the current result counts as
-   * failed, so `ack` it before a `break`. But the last of `count` results is acknowledged however the loop ends, unless it has
-   * been delivered before. Leases, retries and warnings are those of `process`.
+   * failed, so `ack` it before a `break`, and after a lone `next`. Leases, retries and warnings are those of `process`.
    * @param {number} count @param {{ batch?: string, client?: string, lease?: number }} options @returns {AsyncGenerator<Result>}
    */
   async * results(count, options = {}) {
     const { lease = 60 } = checked("results", options, ["batch", "client", "lease"]);
-    if (count !== Infinity && !hasWarnedOfResults) {
-      hasWarnedOfResults = true;
-      const message = "results(count) acknowledges its last result even if the loop's body fails. "
-        + "Use process(handler, { count }).";
-      if (isNode) process.emitWarning(`jobnode: ${message}`, "DeprecationWarning");
-      else warn(message);
-    }
     const consumer = this.#consumer(sourceOf(options), { count: Number(count), lease, outlastsOutages: true });
     try {
-      for (let result; (result = await consumer.next()); count--) {
+      for (let result; (result = await consumer.next());) {
         const { deliveries = 1 } = result;
         if (deliveries > 2) {
           warn(`${describeResult(result)} was not processed in ${deliveries - 1} deliveries. If it fails again, it is `
             + `${describeRetry(result, consumer.backoff(result))}. To drop it, acknowledge it.`);
         }
-        let isProcessed = count === 1 && deliveries === 1;
+        let isProcessed = false;
         try {
           yield result;
           isProcessed = true;
@@ -3863,8 +3887,8 @@ class Cluster {
   }
 
   /** Returns a job's state without pulling its result. @param {string} job @returns {Promise<Job>} */
-  read(job) {
-    return this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}`, {});
+  async read(job) {
+    return this.#connection.call("GET", jobPath(job), {});
   }
 
   /**
@@ -3881,7 +3905,7 @@ class Cluster {
     const poll = limit => {
       /** @param {number} seconds */
       const read = seconds => this.#connection.call(
-        "GET", `/jobs/${encodeURIComponent(job)}`, {}, { wait: Math.min(seconds, (end - performance.now()) / 1000), limit });
+        "GET", jobPath(job), {}, { wait: Math.min(seconds, (end - performance.now()) / 1000), limit });
       // If other waits have all places, this one looks at once, and again whenever its age has doubled.
       const now = performance.now(), at = last ? Math.min(end, now + Math.min(now - start + 50, 10000)) : now;
       // The first poll is short, so that a pause is reported early.
@@ -3901,9 +3925,9 @@ class Cluster {
    * unfinished job has a proof too, of the iterations that it has done so far.
    * @param {string} job @param {{ partial?: boolean }} [options] @returns {Promise<string>}
    */
-  proof(job, options = {}) {
+  async proof(job, options = {}) {
     const query = checked("proof", options, ["partial"]).partial ? { partial: true } : {};
-    return this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}/proof`, query, { isText: true });
+    return this.#connection.call("GET", `${jobPath(job)}/proof`, query, { isText: true });
   }
 
   /**
@@ -4016,7 +4040,7 @@ class Cluster {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
     const pages = [], scope = scopeOf(options);
     for await (const page of this.#pages("/results", { batch: required("name", name), ...query }, scope)) pages.push(page);
-    const jobs = pages.flatMap(page => page.jobs), { expired, senders, complete, changed } = pages.at(-1);
+    const jobs = pages.flatMap(page => page.jobs), { expired, senders, suspect, complete, changed } = pages.at(-1);
     const results = jobs.filter(job => job.result)
       .map(({ id, name, result, iterations, hash }) => ({ id, name, result, iterations, hash }));
     warnOfNames(results);
@@ -4038,6 +4062,7 @@ class Cluster {
     if (expired > 0 || missing.some(job => job.state === "cancelled")) {
       gaps.push("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.");
     }
+    if (suspect) gaps.push(suspect);
     // Nodes up to 0.17 give no verdict, only its reasons.
     if (gaps.length === 0 && complete === false) gaps.push("It changed while it was read: repeat the call.");
     if (gaps.length > 0) {
@@ -4062,8 +4087,10 @@ class Cluster {
       unfinished += jobs.filter(job => !["completed", "pulled", "cancelled"].includes(job.state)).length;
     }
     if (unfinished > 0) {
+      const owner = query.client ? `, client: ${JSON.stringify(query.client)}` : ", allClients: true";
       warn(`could not pull ${count(unfinished, "unfinished superseded job")}. `
-        + `To cancel that work, call cancelJobs({ batch: ${JSON.stringify(query.batch)}, state: "superseded" }).`);
+        + `To cancel that work, call cancelJobs({ batch: ${JSON.stringify(query.batch)}, state: "superseded"`
+        + `${scope.isOwn ? "" : owner} }).`);
     }
   }
 
@@ -4079,7 +4106,7 @@ class Cluster {
   async #batch(name, query, scope, limit = NO_DEADLINE) {
     // A URL path cannot hold these two names.
     if (![".", ".."].includes(required("name", name))) {
-      return this.#read(`/batches/${encodeURIComponent(name)}`, query, scope, limit);
+      return this.#read(`/batches/${segmentOf("name", name)}`, query, scope, limit);
     }
     const found = (await this.#listBatches({ search: name }, query, scope, limit)).find(batch => batch.name === name);
     if (!found) throw new Refused(404, "batch-unknown", `There is no batch ${name}.`);
@@ -4089,14 +4116,15 @@ class Cluster {
   /** Cancels an unfinished job. @param {string} job @param {unknown} [options] It has none. */
   async cancel(job, options) {
     if (Object(options).dryRun) throw new TypeError("cancel has no dry run: use cancelJobs({ ids, dryRun: true }).");
-    await this.#connection.call("DELETE", `/jobs/${encodeURIComponent(job)}`, {});
+    await this.#connection.call("DELETE", jobPath(job), {});
   }
 
   /**
    * Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
    *
-   * At least one of these is required, and none may be empty or undefined. Without `ids`, `client` or `allClients`, a caller
-   * that has jobs selects only its own. `dryRun` only counts the jobs; repeat the call with its `dryRunId` to change no others.
+   * At least one of these is required, and none may be empty or undefined. Without `ids`, `client` or `allClients`, only the
+   * caller's jobs are selected, and a `batch` that has only others' jobs throws Refused.
+   * `dryRun` only counts the jobs; repeat the call with its `dryRunId` to change no others.
    * @param {Selection} selection
    */
   cancelJobs(selection) {
@@ -4156,8 +4184,12 @@ class Cluster {
   }
 
   /** @param {string} path @param {Record<string, unknown>} query @param {boolean} [allClients] */
-  #sendChange(path, query, allClients) {
-    return this.#connection.call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs: true });
+  async #sendChange(path, query, allClients) {
+    const ownJobs = !(allClients || query.client || query.id);
+    // Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must be
+    // able to lift a batch's pause for all clients.
+    if (ownJobs && path !== "/jobs/resume") query = { ...query, client: await this.clientName() };
+    return this.#connection.call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs });
   }
 
   /**
@@ -4173,6 +4205,9 @@ class Cluster {
     return this.#connection.status();
   }
 }
+
+/** @param {string} job */
+const jobPath = job => `/jobs/${segmentOf("A job ID", job)}`;
 
 /**
  * One look of a wait that ends at `end`. If its time runs out, the `last` answer stands.

@@ -94,6 +94,19 @@ def _url(node: str, scheme: str) -> str:
     return node.rstrip("/")
 
 
+def _given_url(name: str, has_ca: bool, has_token: bool) -> str:
+    """An address without a scheme means HTTPS if there is a CA, or if a token would otherwise cross the network unencrypted."""
+    return _url(name, "https" if has_ca or (has_token and not _is_loopback(name)) else "http")
+
+
+def _is_loopback(name: str) -> bool:
+    host = _origin_of(_url(name, "https"))[1] or ""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
 def _are_https(names: list[str]) -> bool:
     return all(_origin_of(_url(name, "https"))[0] == "https" for name in names)
 
@@ -929,10 +942,13 @@ class _OutageReport:
 
 
 def _rank(error: Exception) -> int:
-    """A response tells more than a rejected certificate, and that more than silence."""
+    """A response tells most, then a rejected certificate, then another failed handshake, and silence least."""
     if isinstance(error, Refused):
+        return 3
+    reason = getattr(error, "reason", None)
+    if isinstance(reason, (ssl.SSLCertVerificationError, _ComputeOnlyError)):
         return 2
-    return 1 if isinstance(getattr(error, "reason", None), (ssl.SSLCertVerificationError, _ComputeOnlyError)) else 0
+    return 1 if isinstance(reason, ssl.SSLError) else 0
 
 
 def _tls_hint(error: object) -> str:
@@ -940,7 +956,7 @@ def _tls_hint(error: object) -> str:
     if isinstance(error, _ComputeOnlyError):
         return " Use the address of a voter."
     if not isinstance(error, ssl.SSLCertVerificationError):
-        return " If the node has no --api-cert, use http://." if isinstance(error, ssl.SSLError) else ""
+        return " If the node has no --api-cert, use http://, which is unencrypted." if isinstance(error, ssl.SSLError) else ""
     if error.verify_code in (9, 10):
         return " Check this machine's clock, or replace the node's --api-cert."
     if error.verify_code in (62, 64):
@@ -1007,6 +1023,14 @@ def _require(name: str, value: object) -> str:
     if value is None or not str(value).strip():
         raise ValueError(f"{name} is empty. An empty value never means all jobs.")
     return str(value)
+
+
+def _to_segment(name: str, value: object) -> str:
+    """Escapes an ID or a name for a URL's path, where it must not select another route."""
+    text = _require(name, value)
+    if text in (".", ".."):
+        raise ValueError(f"{name} cannot be {text!r}, which the path of a URL cannot hold.")
+    return urllib.parse.quote(text, safe="")
 
 
 def _to_query(**filters: object) -> dict[str, str]:
@@ -1688,6 +1712,10 @@ class _Http:
         _tls_context(self._ca, True)
         self.pool = _Pool()
 
+    @property
+    def has_token(self) -> bool:
+        return bool(self._token)
+
     def is_token(self, text: str) -> bool:
         return bool(text) and text == self._token
 
@@ -1879,7 +1907,9 @@ class _Nodes:
                 _warn(f"{reporter} belongs to another cluster, so it is not used.")
             return False
         advertised = [node["apiAddress"] for node in members if not node.get("computeOnly")]
-        addresses = [_url(address, reporter.split("://")[0]) for address in advertised if address]
+        # A node that was given for HTTPS must not get the token over HTTP, because another one has answered that way.
+        others = [address for address in advertised if address and _url(address, "https") not in self.given]
+        addresses = [_url(address, reporter.split("://")[0]) for address in others]
         # A node without a leader, or a new leader, may not know every node yet.
         is_partial = not status.get("leader") or not members or not all(advertised)
         if is_same_cluster and is_partial:
@@ -1976,8 +2006,9 @@ class _Connection:
         ca_file = _variable("JOBNODE_CA") if ca_file is None else ca_file
         self._names = [] if node is None else _split_addresses(node)
         self._has_ca = bool(ca_file)
-        given = [_url(name, "https" if ca_file else "http") for name in self._names or [_DEFAULT_NODE]]
-        self._nodes = _Nodes(given, _Http(token, ca_file, given))
+        names = self._names or [_DEFAULT_NODE]
+        http = _Http(token, ca_file, [_url(name, "https") for name in names])
+        self._nodes = _Nodes([_given_url(name, self._has_ca, http.has_token) for name in names], http)
         # Why a login is not used, until a request has succeeded without it.
         self._hint = ""
         self._find_login()
@@ -2117,7 +2148,8 @@ class _Connection:
         """Returns the most telling of the addresses' failures, and of equal ones the first."""
         node = max(failures, key=lambda address: _rank(failures[address]))
         error = failures[node]
-        if not self._origin or not isinstance(error, OSError):
+        has_advice = self._origin or _tls_hint(getattr(error, "reason", None))
+        if not has_advice or not isinstance(error, OSError):
             return error
         # The class and the number stay, since programs catch them.
         message = self._describe_unreachable(node, error)
@@ -3036,7 +3068,7 @@ class _JobKeys:
         if self._jobs in (0, 500) or self._bytes >= 8 << 20:
             self._first, self._jobs, self._bytes, self._was_split = index, 0, 0, False
             with contextlib.suppress(Refused):
-                self._was_split = bool(self._connection.call("GET", f"/jobs/key:{urllib.parse.quote(individual, safe='')}", {}))
+                self._was_split = bool(self._connection.call("GET", f"/jobs/key:{_to_segment('key', individual)}", {}))
         self._jobs += 1
         self._bytes += size
         return individual if self._was_split else f"{self._key}-form-{self._first}\0{self._jobs}"
@@ -3058,8 +3090,10 @@ def _upload(connection: _Connection, data: Any, query: dict[str, Any], key: str)
         if "\0" in key:
             # A header cannot hold this key, but a form can. Only small jobs have such keys.
             boundary = uuid.uuid4().hex
-            part = f'--{boundary}\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'.encode()
-            form = part % (b"idempotencyKey", key.encode()) + part % (b"data", body.read()) + f"--{boundary}--\r\n".encode()
+            part = f'--{boundary}\r\nContent-Disposition: form-data; %s\r\n\r\n%s\r\n'.encode()
+            # Only a part with a filename may hold any bytes. The query names the job.
+            form = part % (b'name="idempotencyKey"', key.encode()) + part % (b'name="data"; filename="data"', body.read())
+            form += f"--{boundary}--\r\n".encode()
             body, media_type, key = io.BytesIO(form), f"multipart/form-data; boundary={boundary}", ""
         response = connection.call("PUT", "/enqueue", query, body, key, media_type=media_type)
     _warn_of_unlisted([response])
@@ -3162,8 +3196,6 @@ _MAX_IDS = 100
 
 # The key of an `enqueue_many` call that was given none. It names the call's sender, and the prefix of its jobs' keys.
 _GENERATED_KEY = re.compile(r"generated:([\da-f]{12}):([\da-f]{32})")
-
-_has_warned_of_results = False
 
 
 class Cluster:
@@ -3430,21 +3462,11 @@ class Cluster:
             consumer.close(workers)
 
     def results(self, count: float, *, batch: str = "", lease: float = 60, client: str = _UNSET) -> Iterator[Result]:
-        """Yields `count` results as they complete. Deprecated unless `count` is math.inf: use `process`.
+        """Yields `count` results as they complete, or all for math.inf.
 
         A result counts as processed when the loop asks for the next one. If the loop ends otherwise, the current result counts
-        as failed, so `ack` it before a `break`. But the last of `count` results is acknowledged however the loop ends, unless it
-        has been delivered before. Leases, retries and warnings are those of `process`.
+        as failed, so `ack` it before a `break`, and after a lone `next`. Leases, retries and warnings are those of `process`.
         """
-        global _has_warned_of_results
-        if count != math.inf and not _has_warned_of_results:
-            warnings.warn(
-                "results(count) acknowledges its last result even if the loop's body fails. Use process(handler, count=...).",
-                DeprecationWarning, stacklevel=2)
-            _has_warned_of_results = True
-        return self._yield_results(count, batch, lease, client)
-
-    def _yield_results(self, count: float, batch: str, lease: float, client: str) -> Iterator[Result]:
         source = {"batch": batch, **_to_query(client=client)}
         while count > 0:
             # Results pulled before a fork belong to the parent, so a child goes on with a consumer of its own.
@@ -3455,8 +3477,7 @@ class Cluster:
                     if deliveries > 2:
                         _warn(f"{_describe_result(result)} was not processed in {deliveries - 1} deliveries. If it fails again, "
                               f"it is {_describe_retry(result, consumer.backoff(result))}. To drop it, acknowledge it.")
-                    # The generator may never be resumed, as in next(cluster.results(1)).
-                    is_processed = count == 1 and deliveries == 1
+                    is_processed = False
                     try:
                         yield result
                         is_processed = True
@@ -3509,7 +3530,7 @@ class Cluster:
         With `partial`, an unfinished job has a proof too, of the iterations that it has done so far.
         """
         query = {"partial": "true"} if partial else {}
-        path = f"/jobs/{urllib.parse.quote(job)}/proof"
+        path = f"/jobs/{_to_segment('A job ID', job)}/proof"
         return str(self._connection.call("GET", path, query, parse=lambda body: body.read().decode()))
 
     def jobs(
@@ -3587,6 +3608,8 @@ class Cluster:
             gaps.append(f"{_count(expired, 'job')} expired.")
         if expired or any(job["state"] == "cancelled" for job in missing):
             gaps.append("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.")
+        if suspect := pages[-1].get("suspect"):
+            gaps.append(suspect)
         # Nodes up to 0.17 give no verdict, only its reasons.
         if not gaps and pages[-1].get("complete") is False:
             gaps.append("It changed while it was read: repeat the call.")
@@ -3596,18 +3619,19 @@ class Cluster:
             self.ack(job["id"] for job in jobs if job["state"] == "completed")
         # Nodes up to 0.17 have no superseded jobs.
         if pull and "complete" in pages[-1]:
-            self._pull_superseded(name, scope)
+            self._pull_superseded(name, scope, client)
         return results
 
-    def _pull_superseded(self, batch: str, scope: _Scope) -> None:
+    def _pull_superseded(self, batch: str, scope: _Scope, client: str) -> None:
         """Superseded results would otherwise stay in the queue for ever, and count against their client's quota."""
         unfinished = 0
         for page in self._pages("/jobs", _to_query(batch=batch, state="superseded", limit=1000), scope):
             self.ack(job["id"] for job in page["jobs"] if job["state"] == "completed")
             unfinished += sum(job["state"] not in ("completed", "pulled", "cancelled") for job in page["jobs"])
         if unfinished:
+            owner = ", all_clients=True" if client is _UNSET else f", client={client!r}"
             _warn(f"could not pull {_count(unfinished, 'unfinished superseded job')}. "
-                  f"To cancel that work, call cancel_jobs(batch={batch!r}, state='superseded').")
+                  f"To cancel that work, call cancel_jobs(batch={batch!r}, state='superseded'{'' if scope.is_own else owner}).")
 
     def dismiss_senders(self, batch: str) -> None:
         """Accepts an incomplete batch as it is, by removing the caller's senders. An operator removes everybody's."""
@@ -3615,13 +3639,14 @@ class Cluster:
 
     def cancel(self, job: str) -> None:
         """Cancels an unfinished job."""
-        self._connection.call("DELETE", f"/jobs/{urllib.parse.quote(job)}", {})
+        self._connection.call("DELETE", f"/jobs/{_to_segment('A job ID', job)}", {})
 
     def cancel_jobs(self, **selection: Any) -> Change:
         """Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
 
-        At least one of these is required, and none may be empty or None. Without `ids`, `client` or `all_clients`, a caller that
-        has jobs selects only its own. `dry_run` only counts the jobs; repeat the call with its `dry_run_id` to change no others.
+        At least one of these is required, and none may be empty or None. Without `ids`, `client` or `all_clients`, only the
+        caller's jobs are selected, and a `batch` that has only others' jobs raises Refused.
+        `dry_run` only counts the jobs; repeat the call with its `dry_run_id` to change no others.
         """
         return self._change("cancel", {}, **selection)
 
@@ -3666,7 +3691,7 @@ class Cluster:
     def _batch(self, name: str, scope: _Scope, limit: _Deadline) -> Batch:
         # A URL path cannot hold these two names.
         if _require("name", name) not in (".", ".."):
-            return _to_batch(scope.get(f"/batches/{urllib.parse.quote(name, safe='')}", {}, limit))
+            return _to_batch(scope.get(f"/batches/{_to_segment('name', name)}", {}, limit))
         for found in self._list_batches({"search": name}, scope, limit):
             if found.name == name:
                 return found
@@ -3698,12 +3723,17 @@ class Cluster:
             " ".join(change.dry_run_id for change in changes if change.dry_run_id) or None)
 
     def _send_change(self, action: str, query: dict[str, str], all_clients: bool) -> Change:
+        is_default = not (all_clients or "client" in query or "id" in query)
         query = {**query, "allClients": "true" if all_clients else "false"}
-        found = self._connection.call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=True)
+        # Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must
+        # be able to lift a batch's pause for all clients.
+        if is_default and action != "resume":
+            query["client"] = self.client_name()
+        found = self._connection.call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=is_default)
         return Change(found["jobs"], found["detail"], found.get("dryRunId"))
 
     def _job(self, job: str, wait: float, limit: _Deadline = _NO_DEADLINE) -> Job:
-        return _to_job(self._connection.call("GET", f"/jobs/{urllib.parse.quote(job)}", {}, wait=wait, limit=limit))
+        return _to_job(self._connection.call("GET", f"/jobs/{_to_segment('A job ID', job)}", {}, wait=wait, limit=limit))
 
 
 def _look(

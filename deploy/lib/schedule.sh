@@ -4,8 +4,8 @@
 has_schedule() { [ "$(effective BackupInterval)" != off ]; }
 had_schedule() { [[ $(deployed BackupInterval) = [1-9]* ]]; }
 
-# A backup reveals the time locks that its cluster is making. So an existing stack gets a schedule only on request, and
-# BACKUP=no, which the recipe for locks sets, creates a stack without any backups.
+# A backup has the digests of all ordinary jobs, which may be confidential. So an existing stack gets a schedule only on request,
+# and BACKUP=no creates a stack without any backups.
 choose_schedule() {
     if [ -n "$existing" ]; then
         [[ ${BACKUP:-yes} =~ ^(yes|true|1|on|no)$ ]] || fail "BACKUP must be yes or no, not '$BACKUP'."

@@ -40,7 +40,7 @@ prepare_secrets() {
     fi
     if ! has_secret api-tokens; then
         echo "$(openssl rand -hex 32) admin deploy" >"$work/api-tokens"
-        ends_anonymous_access || echo "* enqueue,pull" >>"$work/api-tokens"
+        ends_anonymous_access || echo "* enqueue,pull,own" >>"$work/api-tokens"
         write_secret api-tokens
     elif ends_anonymous_access; then
         require_tokens
@@ -48,7 +48,7 @@ prepare_secrets() {
     [ "${REQUIRE_TOKEN:-}" = no ] || return 0
     tokens=$(read_secret api-tokens)
     grep -q "$anonymous" <<<"$tokens" || echo "Warning: REQUIRE_TOKEN=no changes nothing, so every request still needs a token." \
-        "To allow anonymous calls, add the line '* enqueue,pull' to the parameter $path/api-tokens." >&2
+        "To allow anonymous calls, add the line '* enqueue,pull,own' to the parameter $path/api-tokens." >&2
 }
 
 # Whether the user asks for that, or this run admits strangers. On a cluster that is already public, the user's choice stays.
@@ -105,7 +105,7 @@ require_tokens() {
     grep -v "$anonymous" <<<"$tokens" >"$work/api-tokens" || echo "$(openssl rand -hex 32) admin deploy" >"$work/api-tokens"
     write_secret api-tokens
     echo "Every request now needs a token, because $reason. To allow anonymous calls" \
-        "anyway, add the line '* enqueue,pull' to the parameter $path/api-tokens again." >&2
+        "anyway, add the line '* enqueue,pull,own' to the parameter $path/api-tokens again." >&2
 }
 
 create_certificates() {

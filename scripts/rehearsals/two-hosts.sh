@@ -51,4 +51,10 @@ expect 2 "learns its address from another node, but cannot connect to 10.0.0.1:5
 stop 2 KILL
 serve 2 "${open[@]}" "${secret[@]}"
 expect_pair
+
+# These nodes have no TLS, so a token reaches them only if the address says so.
+with_token() { on 1 env JOBNODE_TOKEN=0123456789abcdef jobnode status --node "$1" >said 2>&1; }
+! with_token 10.0.0.2 || fail "a token has crossed the network unencrypted."
+grep -qF -- "--node http://10.0.0.2:5000" said || fail "the error does not name http://: $(<said)"
+with_token http://10.0.0.2:5000 || fail "the suggested address does not work: $(<said)"
 echo "two-hosts: the status has named each mistake."

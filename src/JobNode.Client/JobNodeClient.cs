@@ -196,12 +196,6 @@ public sealed class JobNodeClient : IJobNodeClient, IDisposable
     /// <inheritdoc/>
     public Task<IReadOnlyList<JobResult>> WaitForBatchAsync(string batch, CancellationToken cancellationToken = default)
     {
-        ArgumentException.ThrowIfNullOrWhiteSpace(batch);
-        if (batch is "." or "..")
-        {
-            throw new ArgumentException("The path of a URL cannot hold this name. Use another one.", nameof(batch));
-        }
-
         var waiter = new BatchWaiter(_cluster, batch);
         return Tracing.RunAsync(
             "wait for batch", ActivityKind.Client, new(Batch: batch), () => waiter.WaitAsync(cancellationToken));
@@ -295,11 +289,7 @@ public sealed class JobNodeClient : IJobNodeClient, IDisposable
         return registered ?? configured.Value;
     }
 
-    private static string PathOf(string id)
-    {
-        ArgumentException.ThrowIfNullOrWhiteSpace(id);
-        return $"/jobs/{Uri.EscapeDataString(id)}";
-    }
+    private static string PathOf(string id) => $"/jobs/{PathSegment.Of(id)}";
 
     /// <summary>A node takes an empty value for "any", which an unset variable must never select.</summary>
     private static void RequireUnlessNull(string? value, string name)

@@ -10,6 +10,7 @@ public sealed class JobNodeClientOptions
     /// <summary>
     /// One or more nodes or load balancers, as <c>host:port</c> or URLs, separated by commas. The default is the
     /// <see cref="HttpClient.BaseAddress"/> of <see cref="HttpClient"/>, then <c>JOBNODE_NODE</c>, then <c>127.0.0.1:5000</c>.
+    /// With a token, an address without a scheme means HTTPS, except on loopback.
     /// </summary>
     public string? Nodes { get; set; }
 

@@ -25,6 +25,9 @@ export function urlOf(node, scheme) {
 /** @param {string} name @returns {string} */
 export const httpsUrlOf = name => urlOf(name, "https:");
 
+/** @param {string} name @returns {boolean} */
+export const isLoopback = name => /^(localhost|127(\.\d+){3}|::1)$/.test(endpointOf(name).host);
+
 /** @param {string[]} names @returns {boolean} */
 export const areHttps = names => names.every(name => httpsUrlOf(name).startsWith("https:"));
 

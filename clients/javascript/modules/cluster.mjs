@@ -11,7 +11,8 @@ import { copySmall, fileAt, nameOf, readOnce, shortHash } from "./inputs.mjs";
 import { copyOf, count, enumerate, warn } from "./messages.mjs";
 import { escapeName, toName } from "./names.mjs";
 import {
-  checked, findOptionError, JOB_FILTERS, JOB_SETTINGS, OWNER_FILTERS, queryOf, required, scopeOf, SELECTION, settingsOf, sourceOf,
+  checked, findOptionError, JOB_FILTERS, JOB_SETTINGS, OWNER_FILTERS, queryOf, required, scopeOf, segmentOf, SELECTION,
+  settingsOf, sourceOf,
 } from "./options.mjs";
 import { EnqueueError, IncompleteBatch, Refused } from "./public.mjs";
 import { describeIncomplete, describeSender, idOf, reportRun, warnOfContent, warnOfNames, warnOfPause } from "./reports.mjs";
@@ -34,8 +35,6 @@ const MAX_IDS = 100;
 
 /** The key of an `enqueueMany` call that was given none. It names the call's sender, and the prefix of its jobs' keys. */
 const GENERATED_KEY = /^generated:([\da-f]+):([\da-f-]+)$/;
-
-let hasWarnedOfResults = false;
 
 export class Cluster {
   #connection;
@@ -318,31 +317,23 @@ export class Cluster {
   }
 
   /**
-   * Yields `count` results as they complete. Deprecated unless `count` is Infinity: use `process`.
+   * Yields `count` results as they complete, or all for Infinity.
    *
    * A result counts as processed when the loop asks for the next one. If the loop ends otherwise, the current result counts as
-   * failed, so `ack` it before a `break`. But the last of `count` results is acknowledged however the loop ends, unless it has
-   * been delivered before. Leases, retries and warnings are those of `process`.
+   * failed, so `ack` it before a `break`, and after a lone `next`. Leases, retries and warnings are those of `process`.
    * @param {number} count @param {{ batch?: string, client?: string, lease?: number }} options @returns {AsyncGenerator<Result>}
    */
   async * results(count, options = {}) {
     const { lease = 60 } = checked("results", options, ["batch", "client", "lease"]);
-    if (count !== Infinity && !hasWarnedOfResults) {
-      hasWarnedOfResults = true;
-      const message = "results(count) acknowledges its last result even if the loop's body fails. "
-        + "Use process(handler, { count }).";
-      if (isNode) process.emitWarning(`jobnode: ${message}`, "DeprecationWarning");
-      else warn(message);
-    }
     const consumer = this.#consumer(sourceOf(options), { count: Number(count), lease, outlastsOutages: true });
     try {
-      for (let result; (result = await consumer.next()); count--) {
+      for (let result; (result = await consumer.next());) {
         const { deliveries = 1 } = result;
         if (deliveries > 2) {
           warn(`${describeResult(result)} was not processed in ${deliveries - 1} deliveries. If it fails again, it is `
             + `${describeRetry(result, consumer.backoff(result))}. To drop it, acknowledge it.`);
         }
-        let isProcessed = count === 1 && deliveries === 1;
+        let isProcessed = false;
         try {
           yield result;
           isProcessed = true;
@@ -395,8 +386,8 @@ export class Cluster {
   }
 
   /** Returns a job's state without pulling its result. @param {string} job @returns {Promise<Job>} */
-  read(job) {
-    return this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}`, {});
+  async read(job) {
+    return this.#connection.call("GET", jobPath(job), {});
   }
 
   /**
@@ -413,7 +404,7 @@ export class Cluster {
     const poll = limit => {
       /** @param {number} seconds */
       const read = seconds => this.#connection.call(
-        "GET", `/jobs/${encodeURIComponent(job)}`, {}, { wait: Math.min(seconds, (end - performance.now()) / 1000), limit });
+        "GET", jobPath(job), {}, { wait: Math.min(seconds, (end - performance.now()) / 1000), limit });
       // If other waits have all places, this one looks at once, and again whenever its age has doubled.
       const now = performance.now(), at = last ? Math.min(end, now + Math.min(now - start + 50, 10000)) : now;
       // The first poll is short, so that a pause is reported early.
@@ -433,9 +424,9 @@ export class Cluster {
    * unfinished job has a proof too, of the iterations that it has done so far.
    * @param {string} job @param {{ partial?: boolean }} [options] @returns {Promise<string>}
    */
-  proof(job, options = {}) {
+  async proof(job, options = {}) {
     const query = checked("proof", options, ["partial"]).partial ? { partial: true } : {};
-    return this.#connection.call("GET", `/jobs/${encodeURIComponent(job)}/proof`, query, { isText: true });
+    return this.#connection.call("GET", `${jobPath(job)}/proof`, query, { isText: true });
   }
 
   /**
@@ -548,7 +539,7 @@ export class Cluster {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
     const pages = [], scope = scopeOf(options);
     for await (const page of this.#pages("/results", { batch: required("name", name), ...query }, scope)) pages.push(page);
-    const jobs = pages.flatMap(page => page.jobs), { expired, senders, complete, changed } = pages.at(-1);
+    const jobs = pages.flatMap(page => page.jobs), { expired, senders, suspect, complete, changed } = pages.at(-1);
     const results = jobs.filter(job => job.result)
       .map(({ id, name, result, iterations, hash }) => ({ id, name, result, iterations, hash }));
     warnOfNames(results);
@@ -570,6 +561,7 @@ export class Cluster {
     if (expired > 0 || missing.some(job => job.state === "cancelled")) {
       gaps.push("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.");
     }
+    if (suspect) gaps.push(suspect);
     // Nodes up to 0.17 give no verdict, only its reasons.
     if (gaps.length === 0 && complete === false) gaps.push("It changed while it was read: repeat the call.");
     if (gaps.length > 0) {
@@ -594,8 +586,10 @@ export class Cluster {
       unfinished += jobs.filter(job => !["completed", "pulled", "cancelled"].includes(job.state)).length;
     }
     if (unfinished > 0) {
+      const owner = query.client ? `, client: ${JSON.stringify(query.client)}` : ", allClients: true";
       warn(`could not pull ${count(unfinished, "unfinished superseded job")}. `
-        + `To cancel that work, call cancelJobs({ batch: ${JSON.stringify(query.batch)}, state: "superseded" }).`);
+        + `To cancel that work, call cancelJobs({ batch: ${JSON.stringify(query.batch)}, state: "superseded"`
+        + `${scope.isOwn ? "" : owner} }).`);
     }
   }
 
@@ -611,7 +605,7 @@ export class Cluster {
   async #batch(name, query, scope, limit = NO_DEADLINE) {
     // A URL path cannot hold these two names.
     if (![".", ".."].includes(required("name", name))) {
-      return this.#read(`/batches/${encodeURIComponent(name)}`, query, scope, limit);
+      return this.#read(`/batches/${segmentOf("name", name)}`, query, scope, limit);
     }
     const found = (await this.#listBatches({ search: name }, query, scope, limit)).find(batch => batch.name === name);
     if (!found) throw new Refused(404, "batch-unknown", `There is no batch ${name}.`);
@@ -621,14 +615,15 @@ export class Cluster {
   /** Cancels an unfinished job. @param {string} job @param {unknown} [options] It has none. */
   async cancel(job, options) {
     if (Object(options).dryRun) throw new TypeError("cancel has no dry run: use cancelJobs({ ids, dryRun: true }).");
-    await this.#connection.call("DELETE", `/jobs/${encodeURIComponent(job)}`, {});
+    await this.#connection.call("DELETE", jobPath(job), {});
   }
 
   /**
    * Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
    *
-   * At least one of these is required, and none may be empty or undefined. Without `ids`, `client` or `allClients`, a caller
-   * that has jobs selects only its own. `dryRun` only counts the jobs; repeat the call with its `dryRunId` to change no others.
+   * At least one of these is required, and none may be empty or undefined. Without `ids`, `client` or `allClients`, only the
+   * caller's jobs are selected, and a `batch` that has only others' jobs throws Refused.
+   * `dryRun` only counts the jobs; repeat the call with its `dryRunId` to change no others.
    * @param {Selection} selection
    */
   cancelJobs(selection) {
@@ -688,8 +683,12 @@ export class Cluster {
   }
 
   /** @param {string} path @param {Record<string, unknown>} query @param {boolean} [allClients] */
-  #sendChange(path, query, allClients) {
-    return this.#connection.call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs: true });
+  async #sendChange(path, query, allClients) {
+    const ownJobs = !(allClients || query.client || query.id);
+    // Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must be
+    // able to lift a batch's pause for all clients.
+    if (ownJobs && path !== "/jobs/resume") query = { ...query, client: await this.clientName() };
+    return this.#connection.call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs });
   }
 
   /**
@@ -705,6 +704,9 @@ export class Cluster {
     return this.#connection.status();
   }
 }
+
+/** @param {string} job */
+const jobPath = job => `/jobs/${segmentOf("A job ID", job)}`;
 
 /**
  * One look of a wait that ends at `end`. If its time runs out, the `last` answer stands.

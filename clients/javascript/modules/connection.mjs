@@ -1,10 +1,10 @@
 // Requests with failover and retries.
 
-import { DEFAULT_NODE, splitAddresses, urlOf } from "./addresses.mjs";
+import { DEFAULT_NODE, isLoopback, splitAddresses, urlOf } from "./addresses.mjs";
 import { NO_DEADLINE, sleep, timeoutError } from "./deadlines.mjs";
 import { isNode } from "./environment.mjs";
 import {
-  Abandoned, isFinal, isUnknownToNode, NoResponse, OutageReport, randomBetween, rankOf, retryDelayMs, TLS_HINTS, toRefused,
+  Abandoned, isFinal, isUnknownToNode, NoResponse, OutageReport, randomBetween, rankOf, retryDelayMs, tlsHintOf, toRefused,
 } from "./failures.mjs";
 import { LoginLookup } from "./logins.mjs";
 import { messageOf, printable, warn } from "./messages.mjs";
@@ -60,7 +60,7 @@ export class Connection {
     if (caFile && !isNode) throw new TypeError("caFile needs Node.js: add the CA to the browser's trusted certificates instead.");
     this.#names = nodes === undefined ? [] : splitAddresses(nodes);
     this.#hasCa = Boolean(caFile);
-    const given = this.#listGiven([DEFAULT_NODE], caFile ? "https:" : "http:");
+    const given = this.#listGiven([DEFAULT_NODE]);
     this.#nodes = new Nodes(given, new Http(token, caFile, given));
     this.#retryTimeoutMs = 1000 * retryTimeout;
   }
@@ -70,16 +70,22 @@ export class Connection {
     return ` ${this.#nodes.http.login?.origin ?? this.#hint}`.trimEnd();
   }
 
-  /** @param {string[]} defaults @param {string} scheme @returns {string[]} */
-  #listGiven(defaults, scheme) {
-    const urls = (this.#names.length > 0 ? this.#names : defaults).map(node => urlOf(node, scheme));
+  /**
+   * @param {string[]} defaults @param {(name: string) => boolean} isPlain Whether an address without a scheme means HTTP.
+   * @returns {string[]}
+   */
+  #listGiven(defaults, isPlain = () => false) {
+    const urls = (this.#names.length > 0 ? this.#names : defaults).map(name => urlOf(name, isPlain(name) ? "http:" : "https:"));
     // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
     return [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
   }
 
   /** This must precede the first request, since a constructor cannot await files. */
   async #configure() {
-    await this.#nodes.http.configure();
+    const { http } = this.#nodes;
+    await http.configure();
+    // An address without a scheme means HTTPS if there is a CA, or if a token would otherwise cross the network unencrypted.
+    this.#nodes = new Nodes(this.#listGiven([DEFAULT_NODE], name => !this.#hasCa && (!http.hasToken || isLoopback(name))), http);
     if (isNode) await this.#findLogin();
   }
 
@@ -88,7 +94,7 @@ export class Connection {
     const { http } = this.#nodes, lookup = new LoginLookup(this.#names, this.#hasCa, text => http.isToken(text));
     const login = http.login ?? await lookup.find();
     if (login && !http.login) {
-      const given = this.#listGiven(login.nodes, "https:");
+      const given = this.#listGiven(login.nodes);
       this.#nodes = new Nodes(given, await http.withLogin(login, this.#names.length > 0 || !login.isOfUser ? given : []));
     }
     this.#hint = login ? "" : lookup.hint;
@@ -101,7 +107,7 @@ export class Connection {
     const { login } = nodes.http;
     if (!login?.isOfUser) return;
     await login.follow(reporter, status);
-    nodes.given = this.#listGiven(login.nodes, "https:");
+    nodes.given = this.#listGiven(login.nodes);
   }
 
   /** What a worker thread needs to send requests of its own. */
@@ -215,7 +221,7 @@ export class Connection {
   #chooseFailure(failures, last) {
     const current = [...failures].filter(([address]) => address === last || this.#nodes.given.includes(address));
     const [[node, failure]] = current.sort(([, a], [, b]) => rankOf(b) - rankOf(a));
-    if (!this.#origin || failure instanceof Refused) return failure;
+    if (!(this.#origin || tlsHintOf(failure)) || failure instanceof Refused) return failure;
     return Object.defineProperty(failure, "message", { value: this.#describeUnreachable(node, failure), writable: true });
   }
 
@@ -283,9 +289,7 @@ export class Connection {
 
   /** @param {string} node @param {Failure} error @returns {string} */
   #describeUnreachable(node, error) {
-    const cause = error.cause ?? error, { code = "" } = cause;
-    const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
-    const text = `${node} is unreachable (${messageOf(cause).trim()}).${hint}${this.#origin}`;
+    const text = `${node} is unreachable (${messageOf(error.cause ?? error).trim()}).${tlsHintOf(error)}${this.#origin}`;
     if (!this.#nodes.http.login?.isOfUser) return text;
     return `${text} If all its addresses have changed, run 'jobnode login' with an invitation from `
       + "'jobnode invite client NAME --scopes SCOPE,SCOPE'.";

@@ -26,13 +26,13 @@ export class NoResponse extends Error {
 export class Abandoned extends Error {}
 
 /** What to do about a TLS error, by its code. @type {[RegExp, string][]} */
-export const TLS_HINTS = [
+const TLS_HINTS = [
   [/UNABLE_TO_|SELF_SIGNED|CERT_SIGNATURE/,
     " If the cluster has a private CA, run 'jobnode login', or pass its ca.pem as caFile or set JOBNODE_CA."],
   [/CERT_COMPUTE_ONLY/, " Use the address of a voter."],
   [/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID/, " Check this machine's clock, or replace the node's --api-cert."],
   [/CERT_ALTNAME/, " Use a name that is in the node's certificate, or issue one for this name."],
-  [/^ERR_SSL_|^EPROTO$/, " If the node has no --api-cert, use http://."],
+  [/^ERR_SSL_|^EPROTO$/, " If the node has no --api-cert, use http://, which is unencrypted."],
 ];
 
 /** A failover or an election takes less, and is not worth a warning. */
@@ -70,10 +70,20 @@ export const isUnknownToNode = ({ kind, message }) =>
 
 /** @typedef {Error & { code?: string, cause?: any }} Failure */
 
-/** A response tells more than a rejected certificate, and that more than silence. @param {Failure} failure @returns {number} */
+/** @param {Failure} failure @returns {string} */
+const codeOf = failure => (failure.cause ?? failure).code ?? "";
+
+/** Says what to do about a TLS error; empty for any other. @param {Failure} failure @returns {string} */
+export const tlsHintOf = failure => TLS_HINTS.find(([codes]) => codes.test(codeOf(failure)))?.[1] ?? "";
+
+/**
+ * A response tells most, then a rejected certificate, then another failed handshake, and silence least.
+ * @param {Failure} failure @returns {number}
+ */
 export function rankOf(failure) {
-  if (failure instanceof Refused) return 2;
-  return /CERT|UNABLE_TO_/.test((failure.cause ?? failure).code ?? "") ? 1 : 0;
+  if (failure instanceof Refused) return 3;
+  if (/CERT|UNABLE_TO_/.test(codeOf(failure))) return 2;
+  return tlsHintOf(failure) ? 1 : 0;
 }
 
 /** Reports each outage once, however many requests meet it, and then its end. */

@@ -1,6 +1,6 @@
 // Choosing the node that gets the next request.
 
-import { urlOf } from "./addresses.mjs";
+import { httpsUrlOf, urlOf } from "./addresses.mjs";
 import { within } from "./deadlines.mjs";
 import { warn } from "./messages.mjs";
 import { PROBE_MS } from "./probes.mjs";
@@ -89,7 +89,9 @@ export class Nodes {
       return false;
     }
     const advertised = nodes.filter(each => !each.computeOnly).map(each => each.apiAddress ?? "");
-    const addresses = advertised.filter(Boolean).map(address => urlOf(address, new URL(reporter).protocol));
+    // A node that was given for HTTPS must not get the token over HTTP, because another one has answered that way.
+    const others = advertised.filter(address => address && !this.given.includes(httpsUrlOf(address)));
+    const addresses = others.map(address => urlOf(address, new URL(reporter).protocol));
     // A node without a leader, or a new leader, may not know every node yet.
     const isPartial = !leader || nodes.length === 0 || !advertised.every(Boolean);
     if (isSameCluster && isPartial) {

@@ -28,6 +28,16 @@ export function required(name, value) {
   return `${value}`;
 }
 
+/**
+ * Escapes an ID or a name for a URL's path, where it must not select another route.
+ * @param {string} name @param {unknown} value
+ */
+export function segmentOf(name, value) {
+  const text = required(name, value);
+  if (text === "." || text === "..") throw new TypeError(`${name} cannot be "${text}", which the path of a URL cannot hold.`);
+  return encodeURIComponent(text);
+}
+
 /** @param {string} method @param {unknown} options @param {string[]} known @returns {string | undefined} */
 export function findOptionError(method, options, known) {
   const names = known.join(", ");

@@ -77,7 +77,7 @@ import { count, enumerate, messageOf, printable } from "./messages.mjs";
  */
 
 /**
- * Without either, a caller that has jobs selects only its own.
+ * Without either, the caller's own jobs are selected. If it has none, a read selects everybody's.
  * @typedef {object} OwnerFilter
  * @property {string} [client]
  * @property {boolean} [allClients]

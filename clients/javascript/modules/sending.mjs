@@ -5,6 +5,7 @@ import { binary, isNode, load } from "./environment.mjs";
 import { isTooLarge, toRefused } from "./failures.mjs";
 import { bitsOf, digestOf, isRereadable, readSmall, SMALL_BYTES, withBody } from "./inputs.mjs";
 import { withPath } from "./names.mjs";
+import { segmentOf } from "./options.mjs";
 import { Refused } from "./public.mjs";
 import { idOf, warnOfUnlisted } from "./reports.mjs";
 /** @import { Connection } from "./connection.mjs" */
@@ -45,7 +46,7 @@ export function jobKeys(connection, key, limit) {
     if (size === undefined) return individual;
     if (jobs === 0 || jobs === 500 || bytes >= 8 << 20) {
       [first, jobs, bytes] = [index, 0, 0];
-      wasSplit = await connection.call("GET", `/jobs/${encodeURIComponent(`key:${individual}`)}`, {}, { limit })
+      wasSplit = await connection.call("GET", `/jobs/${segmentOf("key", `key:${individual}`)}`, {}, { limit })
         .then(Boolean, error => error instanceof Refused ? false : Promise.reject(error));
     }
     jobs++;

@@ -92,6 +92,11 @@ export class Http {
     return { headers: this.#token && !this.withholdsToken ? [["Authorization", `Bearer ${this.#token}`]] : [], ...trust };
   }
 
+  /** A token from a variable counts only after `configure`. @returns {boolean} */
+  get hasToken() {
+    return Boolean(this.#token);
+  }
+
   /** @param {string} text @returns {boolean} */
   isToken(text) {
     return text !== "" && text === this.#token;

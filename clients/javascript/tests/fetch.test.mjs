@@ -25,7 +25,7 @@ function setDispatcher(t, dispatcher) {
   t.after(() => Reflect.set(globalThis, DISPATCHER, real));
 }
 
-test("the call after a timeout gets a new connection, although the node offers HTTP/2", async t => {
+test("the call after a timeout gets a new connection, although a proxy offers HTTP/2", async t => {
   const cert = readFileSync(caFile), { connect } = tls;
   t.mock.method(tls, "connect", (/** @type {tls.ConnectionOptions} */ options) => connect({ ...options, ca: cert }));
   const server = http2.createSecureServer({ cert, key: readFileSync(`${caFile}.key`), allowHTTP1: true }, (request, response) => {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import re
 import urllib.parse
 from collections.abc import Iterable
@@ -37,6 +38,19 @@ def _url(node: str, scheme: str) -> str:
     if urllib.parse.urlsplit(node).port == 0:
         raise ValueError(f"{node} has no valid port.")
     return node.rstrip("/")
+
+
+def _given_url(name: str, has_ca: bool, has_token: bool) -> str:
+    """An address without a scheme means HTTPS if there is a CA, or if a token would otherwise cross the network unencrypted."""
+    return _url(name, "https" if has_ca or (has_token and not _is_loopback(name)) else "http")
+
+
+def _is_loopback(name: str) -> bool:
+    host = _origin_of(_url(name, "https"))[1] or ""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
 
 
 def _are_https(names: list[str]) -> bool:

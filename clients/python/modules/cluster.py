@@ -10,7 +10,6 @@ import os
 import re
 import threading
 import time
-import urllib.parse
 import uuid
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
@@ -20,7 +19,7 @@ from .connection import _Connection, _Scope
 from .consuming import _MAX_LEASE_SECONDS, _Consumer, _new_pull_key, _pull, _settle
 from .deadlines import _NO_DEADLINE, _Abort, _Deadline, _shared, _stoppable
 from .failures import _is_final
-from .fields import _UNSET, _require, _to_batch, _to_job, _to_query, _to_result, _to_senders, _to_settings
+from .fields import _UNSET, _require, _to_batch, _to_job, _to_query, _to_result, _to_segment, _to_senders, _to_settings
 from .files import _InputFiles
 from .handlers import _describe_result, _describe_retry, _require_plain_function, _run_handlers
 from .messages import _count, _enumerate, _warn
@@ -39,8 +38,6 @@ _MAX_IDS = 100
 
 # The key of an `enqueue_many` call that was given none. It names the call's sender, and the prefix of its jobs' keys.
 _GENERATED_KEY = re.compile(r"generated:([\da-f]{12}):([\da-f]{32})")
-
-_has_warned_of_results = False
 
 
 class Cluster:
@@ -307,21 +304,11 @@ class Cluster:
             consumer.close(workers)
 
     def results(self, count: float, *, batch: str = "", lease: float = 60, client: str = _UNSET) -> Iterator[Result]:
-        """Yields `count` results as they complete. Deprecated unless `count` is math.inf: use `process`.
+        """Yields `count` results as they complete, or all for math.inf.
 
         A result counts as processed when the loop asks for the next one. If the loop ends otherwise, the current result counts
-        as failed, so `ack` it before a `break`. But the last of `count` results is acknowledged however the loop ends, unless it
-        has been delivered before. Leases, retries and warnings are those of `process`.
+        as failed, so `ack` it before a `break`, and after a lone `next`. Leases, retries and warnings are those of `process`.
         """
-        global _has_warned_of_results
-        if count != math.inf and not _has_warned_of_results:
-            warnings.warn(
-                "results(count) acknowledges its last result even if the loop's body fails. Use process(handler, count=...).",
-                DeprecationWarning, stacklevel=2)
-            _has_warned_of_results = True
-        return self._yield_results(count, batch, lease, client)
-
-    def _yield_results(self, count: float, batch: str, lease: float, client: str) -> Iterator[Result]:
         source = {"batch": batch, **_to_query(client=client)}
         while count > 0:
             # Results pulled before a fork belong to the parent, so a child goes on with a consumer of its own.
@@ -332,8 +319,7 @@ class Cluster:
                     if deliveries > 2:
                         _warn(f"{_describe_result(result)} was not processed in {deliveries - 1} deliveries. If it fails again, "
                               f"it is {_describe_retry(result, consumer.backoff(result))}. To drop it, acknowledge it.")
-                    # The generator may never be resumed, as in next(cluster.results(1)).
-                    is_processed = count == 1 and deliveries == 1
+                    is_processed = False
                     try:
                         yield result
                         is_processed = True
@@ -386,7 +372,7 @@ class Cluster:
         With `partial`, an unfinished job has a proof too, of the iterations that it has done so far.
         """
         query = {"partial": "true"} if partial else {}
-        path = f"/jobs/{urllib.parse.quote(job)}/proof"
+        path = f"/jobs/{_to_segment('A job ID', job)}/proof"
         return str(self._connection.call("GET", path, query, parse=lambda body: body.read().decode()))
 
     def jobs(
@@ -464,6 +450,8 @@ class Cluster:
             gaps.append(f"{_count(expired, 'job')} expired.")
         if expired or any(job["state"] == "cancelled" for job in missing):
             gaps.append("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.")
+        if suspect := pages[-1].get("suspect"):
+            gaps.append(suspect)
         # Nodes up to 0.17 give no verdict, only its reasons.
         if not gaps and pages[-1].get("complete") is False:
             gaps.append("It changed while it was read: repeat the call.")
@@ -473,18 +461,19 @@ class Cluster:
             self.ack(job["id"] for job in jobs if job["state"] == "completed")
         # Nodes up to 0.17 have no superseded jobs.
         if pull and "complete" in pages[-1]:
-            self._pull_superseded(name, scope)
+            self._pull_superseded(name, scope, client)
         return results
 
-    def _pull_superseded(self, batch: str, scope: _Scope) -> None:
+    def _pull_superseded(self, batch: str, scope: _Scope, client: str) -> None:
         """Superseded results would otherwise stay in the queue for ever, and count against their client's quota."""
         unfinished = 0
         for page in self._pages("/jobs", _to_query(batch=batch, state="superseded", limit=1000), scope):
             self.ack(job["id"] for job in page["jobs"] if job["state"] == "completed")
             unfinished += sum(job["state"] not in ("completed", "pulled", "cancelled") for job in page["jobs"])
         if unfinished:
+            owner = ", all_clients=True" if client is _UNSET else f", client={client!r}"
             _warn(f"could not pull {_count(unfinished, 'unfinished superseded job')}. "
-                  f"To cancel that work, call cancel_jobs(batch={batch!r}, state='superseded').")
+                  f"To cancel that work, call cancel_jobs(batch={batch!r}, state='superseded'{'' if scope.is_own else owner}).")
 
     def dismiss_senders(self, batch: str) -> None:
         """Accepts an incomplete batch as it is, by removing the caller's senders. An operator removes everybody's."""
@@ -492,13 +481,14 @@ class Cluster:
 
     def cancel(self, job: str) -> None:
         """Cancels an unfinished job."""
-        self._connection.call("DELETE", f"/jobs/{urllib.parse.quote(job)}", {})
+        self._connection.call("DELETE", f"/jobs/{_to_segment('A job ID', job)}", {})
 
     def cancel_jobs(self, **selection: Any) -> Change:
         """Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
 
-        At least one of these is required, and none may be empty or None. Without `ids`, `client` or `all_clients`, a caller that
-        has jobs selects only its own. `dry_run` only counts the jobs; repeat the call with its `dry_run_id` to change no others.
+        At least one of these is required, and none may be empty or None. Without `ids`, `client` or `all_clients`, only the
+        caller's jobs are selected, and a `batch` that has only others' jobs raises Refused.
+        `dry_run` only counts the jobs; repeat the call with its `dry_run_id` to change no others.
         """
         return self._change("cancel", {}, **selection)
 
@@ -543,7 +533,7 @@ class Cluster:
     def _batch(self, name: str, scope: _Scope, limit: _Deadline) -> Batch:
         # A URL path cannot hold these two names.
         if _require("name", name) not in (".", ".."):
-            return _to_batch(scope.get(f"/batches/{urllib.parse.quote(name, safe='')}", {}, limit))
+            return _to_batch(scope.get(f"/batches/{_to_segment('name', name)}", {}, limit))
         for found in self._list_batches({"search": name}, scope, limit):
             if found.name == name:
                 return found
@@ -575,12 +565,17 @@ class Cluster:
             " ".join(change.dry_run_id for change in changes if change.dry_run_id) or None)
 
     def _send_change(self, action: str, query: dict[str, str], all_clients: bool) -> Change:
+        is_default = not (all_clients or "client" in query or "id" in query)
         query = {**query, "allClients": "true" if all_clients else "false"}
-        found = self._connection.call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=True)
+        # Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must
+        # be able to lift a batch's pause for all clients.
+        if is_default and action != "resume":
+            query["client"] = self.client_name()
+        found = self._connection.call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=is_default)
         return Change(found["jobs"], found["detail"], found.get("dryRunId"))
 
     def _job(self, job: str, wait: float, limit: _Deadline = _NO_DEADLINE) -> Job:
-        return _to_job(self._connection.call("GET", f"/jobs/{urllib.parse.quote(job)}", {}, wait=wait, limit=limit))
+        return _to_job(self._connection.call("GET", f"/jobs/{_to_segment('A job ID', job)}", {}, wait=wait, limit=limit))
 
 
 def _look(

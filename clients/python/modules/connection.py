@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable
 from concurrent import futures
 from typing import IO, Any
 
-from .addresses import _DEFAULT_NODE, _split_addresses, _url
+from .addresses import _DEFAULT_NODE, _given_url, _split_addresses, _url
 from .deadlines import _NO_DEADLINE, _Deadline, _hold, _shared
 from .environment import _variable
 from .failures import (
@@ -47,8 +47,9 @@ class _Connection:
         ca_file = _variable("JOBNODE_CA") if ca_file is None else ca_file
         self._names = [] if node is None else _split_addresses(node)
         self._has_ca = bool(ca_file)
-        given = [_url(name, "https" if ca_file else "http") for name in self._names or [_DEFAULT_NODE]]
-        self._nodes = _Nodes(given, _Http(token, ca_file, given))
+        names = self._names or [_DEFAULT_NODE]
+        http = _Http(token, ca_file, [_url(name, "https") for name in names])
+        self._nodes = _Nodes([_given_url(name, self._has_ca, http.has_token) for name in names], http)
         # Why a login is not used, until a request has succeeded without it.
         self._hint = ""
         self._find_login()
@@ -188,7 +189,8 @@ class _Connection:
         """Returns the most telling of the addresses' failures, and of equal ones the first."""
         node = max(failures, key=lambda address: _rank(failures[address]))
         error = failures[node]
-        if not self._origin or not isinstance(error, OSError):
+        has_advice = self._origin or _tls_hint(getattr(error, "reason", None))
+        if not has_advice or not isinstance(error, OSError):
             return error
         # The class and the number stay, since programs catch them.
         message = self._describe_unreachable(node, error)

@@ -52,10 +52,13 @@ class _OutageReport:
 
 
 def _rank(error: Exception) -> int:
-    """A response tells more than a rejected certificate, and that more than silence."""
+    """A response tells most, then a rejected certificate, then another failed handshake, and silence least."""
     if isinstance(error, Refused):
+        return 3
+    reason = getattr(error, "reason", None)
+    if isinstance(reason, (ssl.SSLCertVerificationError, _ComputeOnlyError)):
         return 2
-    return 1 if isinstance(getattr(error, "reason", None), (ssl.SSLCertVerificationError, _ComputeOnlyError)) else 0
+    return 1 if isinstance(reason, ssl.SSLError) else 0
 
 
 def _tls_hint(error: object) -> str:
@@ -63,7 +66,7 @@ def _tls_hint(error: object) -> str:
     if isinstance(error, _ComputeOnlyError):
         return " Use the address of a voter."
     if not isinstance(error, ssl.SSLCertVerificationError):
-        return " If the node has no --api-cert, use http://." if isinstance(error, ssl.SSLError) else ""
+        return " If the node has no --api-cert, use http://, which is unencrypted." if isinstance(error, ssl.SSLError) else ""
     if error.verify_code in (9, 10):
         return " Check this machine's clock, or replace the node's --api-cert."
     if error.verify_code in (62, 64):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import urllib.parse
 from typing import Any
 
 from .public import Batch, Job, Result, Sender
@@ -14,6 +15,14 @@ def _require(name: str, value: object) -> str:
     if value is None or not str(value).strip():
         raise ValueError(f"{name} is empty. An empty value never means all jobs.")
     return str(value)
+
+
+def _to_segment(name: str, value: object) -> str:
+    """Escapes an ID or a name for a URL's path, where it must not select another route."""
+    text = _require(name, value)
+    if text in (".", ".."):
+        raise ValueError(f"{name} cannot be {text!r}, which the path of a URL cannot hold.")
+    return urllib.parse.quote(text, safe="")
 
 
 def _to_query(**filters: object) -> dict[str, str]:

@@ -77,7 +77,9 @@ class _Nodes:
                 _warn(f"{reporter} belongs to another cluster, so it is not used.")
             return False
         advertised = [node["apiAddress"] for node in members if not node.get("computeOnly")]
-        addresses = [_url(address, reporter.split("://")[0]) for address in advertised if address]
+        # A node that was given for HTTPS must not get the token over HTTP, because another one has answered that way.
+        others = [address for address in advertised if address and _url(address, "https") not in self.given]
+        addresses = [_url(address, reporter.split("://")[0]) for address in others]
         # A node without a leader, or a new leader, may not know every node yet.
         is_partial = not status.get("leader") or not members or not all(advertised)
         if is_same_cluster and is_partial:

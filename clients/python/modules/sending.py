@@ -11,7 +11,6 @@ import json
 import os
 import re
 import time
-import urllib.parse
 import uuid
 from collections.abc import Callable
 from concurrent import futures
@@ -20,6 +19,7 @@ from typing import Any
 
 from .connection import _Connection
 from .failures import _to_refused
+from .fields import _to_segment
 from .messages import _count
 from .public import _DEFAULT_HASH, Data, EnqueueError, Refused
 from .reports import _warn_of_unlisted
@@ -266,7 +266,7 @@ class _JobKeys:
         if self._jobs in (0, 500) or self._bytes >= 8 << 20:
             self._first, self._jobs, self._bytes, self._was_split = index, 0, 0, False
             with contextlib.suppress(Refused):
-                self._was_split = bool(self._connection.call("GET", f"/jobs/key:{urllib.parse.quote(individual, safe='')}", {}))
+                self._was_split = bool(self._connection.call("GET", f"/jobs/key:{_to_segment('key', individual)}", {}))
         self._jobs += 1
         self._bytes += size
         return individual if self._was_split else f"{self._key}-form-{self._first}\0{self._jobs}"
@@ -288,8 +288,10 @@ def _upload(connection: _Connection, data: Any, query: dict[str, Any], key: str)
         if "\0" in key:
             # A header cannot hold this key, but a form can. Only small jobs have such keys.
             boundary = uuid.uuid4().hex
-            part = f'--{boundary}\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'.encode()
-            form = part % (b"idempotencyKey", key.encode()) + part % (b"data", body.read()) + f"--{boundary}--\r\n".encode()
+            part = f'--{boundary}\r\nContent-Disposition: form-data; %s\r\n\r\n%s\r\n'.encode()
+            # Only a part with a filename may hold any bytes. The query names the job.
+            form = part % (b'name="idempotencyKey"', key.encode()) + part % (b'name="data"; filename="data"', body.read())
+            form += f"--{boundary}--\r\n".encode()
             body, media_type, key = io.BytesIO(form), f"multipart/form-data; boundary={boundary}", ""
         response = connection.call("PUT", "/enqueue", query, body, key, media_type=media_type)
     _warn_of_unlisted([response])

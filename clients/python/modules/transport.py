@@ -74,6 +74,10 @@ class _Http:
         _tls_context(self._ca, True)
         self.pool = _Pool()
 
+    @property
+    def has_token(self) -> bool:
+        return bool(self._token)
+
     def is_token(self, text: str) -> bool:
         return bool(text) and text == self._token
 

@@ -21,4 +21,7 @@ internal static class ApiHeaders
 
     /// <summary>The same for DIR/*.EXTENSION. It implies <see cref="OthersInDirectory"/>.</summary>
     public const string OthersWithExtension = "others-with-extension";
+
+    /// <summary>The preference whose value is the key of secret jobs. Nodes of every version forward it to the leader.</summary>
+    public const string SecretKey = "secret-key";
 }

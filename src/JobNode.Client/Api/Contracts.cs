@@ -59,6 +59,7 @@ internal sealed record PulledJob(
 /// <param name="Superseded">Retained jobs that a later run has superseded. No other figure counts them.</param>
 /// <param name="LastRun">Present if it lists more of a client's jobs than that client's last finished run sent.</param>
 /// <param name="AwaitingRetry">How many of its results have failed at a consumer, and await another delivery.</param>
+/// <param name="Secret">Whether its jobs belong to a time lock. No pull or list returns their results.</param>
 internal sealed record BatchView(
     string Name,
     int Pending,
@@ -76,7 +77,8 @@ internal sealed record BatchView(
     IReadOnlyList<SenderView>? Senders = null,
     long Superseded = 0,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LastRunView? LastRun = null,
-    int AwaitingRetry = 0)
+    int AwaitingRetry = 0,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Secret = false)
 {
     /// <summary>All jobs that were ever enqueued into the batch, and are not superseded.</summary>
     public long Total => Pending + Completed + Pulled + Cancelled + Expired;
@@ -127,14 +129,17 @@ internal sealed record RunView(
 /// <param name="NextCursor">Pass as <c>cursor</c> to get the next page; null on the last page.</param>
 /// <param name="Expired">How many jobs the list lacks because they are no longer retained.</param>
 /// <param name="Senders">Those that have more jobs for the batch.</param>
-/// <param name="Complete">On a batch's last page: whether the pages have listed each of its results once, and nothing is missing
-/// or yet to come. Otherwise null.</param>
+/// <param name="Complete">On a batch's last page: whether the pages have listed each of its results once, and nothing is missing,
+/// suspect or yet to come. Otherwise null.</param>
 /// <param name="Changed">True on the last page if the list is incomplete only because it changed between two pages. The senders
 /// then have a placeholder. Otherwise left out.</param>
 /// <param name="Mixed">True on the last page if a client has several runs in the list. Otherwise left out.</param>
 /// <param name="LastRun">Present if the list has more of a client's jobs than that client's last finished run sent.</param>
 /// <param name="Collected">Present if results have expired that the list does not need, because their client has collected them
 /// in earlier complete lists, and either has sent their source again, or had sent them as single files: how many.</param>
+/// <param name="Quarantined">Present on the last page if nodes are quarantined for wrong results: how many.</param>
+/// <param name="Suspect">Present on the last page if the list is incomplete because it has a result from before one of those
+/// quarantines: the reason and the remedies, in words.</param>
 internal sealed record ResultPage(
     IReadOnlyList<ListedResult> Jobs,
     string? NextCursor,
@@ -144,7 +149,9 @@ internal sealed record ResultPage(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Changed = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Mixed = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LastRunView? LastRun = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] long Collected = 0);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] long Collected = 0,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] int Quarantined = 0,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Suspect = null);
 
 /// <summary>A job in <c>GET /results</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
@@ -170,8 +177,15 @@ internal sealed record ListedResult(
 /// <param name="EtaSeconds">Estimated seconds until its last job finishes; null if unknown or if none is pending.</param>
 /// <param name="Paused">How many of the pending jobs are paused.</param>
 /// <param name="AwaitingRetry">How many of the completed jobs have failed at a consumer, and await another delivery.</param>
+/// <param name="Secret">Further completed jobs, which belong to time locks. No pull takes them.</param>
 internal sealed record ClientView(
-    string? Name, int Pending, int Completed, double? EtaSeconds, int Paused = 0, int AwaitingRetry = 0);
+    string? Name,
+    int Pending,
+    int Completed,
+    double? EtaSeconds,
+    int Paused = 0,
+    int AwaitingRetry = 0,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] int Secret = 0);
 
 /// <summary>A job, as returned by <c>GET /jobs</c> and <c>GET /jobs/{id}</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
@@ -196,6 +210,7 @@ internal sealed record ClientView(
 /// <param name="ExpiresAt">When the cluster forgets the job and its proof, or sooner if the queue is full. Present only in
 /// <c>GET /jobs/{id}</c>, and once that is known.</param>
 /// <param name="NodeName">The cluster address of the node that is computing it, if its API address is on loopback.</param>
+/// <param name="Secret">Present if the job belongs to a time lock, so that its result is not shown.</param>
 internal sealed record JobView(
     string Id,
     string State,
@@ -217,7 +232,8 @@ internal sealed record JobView(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Superseded = false,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Proof = false,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? ExpiresAt = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? NodeName = null);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? NodeName = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Secret = false);
 
 /// <summary>An entry in a job's history. A lease expiry may lie in the future.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>

@@ -10,7 +10,7 @@ internal sealed class BatchWaiter(RetryingConnection cluster, string name)
     private static readonly TimeSpan FirstPollDelay = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan MaxPollDelay = TimeSpan.FromSeconds(2);
 
-    private readonly string _path = $"/batches/{Uri.EscapeDataString(name)}?";
+    private readonly string _path = $"/batches/{PathSegment.Of(name, "batch")}?";
 
     public async Task<IReadOnlyList<JobResult>> WaitAsync(CancellationToken cancellation)
     {
@@ -77,6 +77,10 @@ internal sealed class BatchWaiter(RetryingConnection cluster, string name)
         }
 
         ThrowIfJobsAreLost(jobs, page.Expired);
+        if (page.Suspect is not null)
+        {
+            throw Incomplete(page.Suspect);
+        }
 
         // Nodes up to 0.17 do not say whether a list is complete.
         bool isComplete = page is { Complete: not false, Senders: null or [] } && jobs.TrueForAll(job => job.Result is not null);

@@ -85,12 +85,17 @@ internal sealed class ResultQueue(RetryingConnection cluster, string? batch, str
     /// <summary>Returns 0 if the count fails, as it does while the batch has no jobs. An outage shows in the next pull.</summary>
     private async Task<int> CountRetriesAsync(CancellationToken cancellation)
     {
+        if (batch is not null && !PathSegment.CanHold(batch))
+        {
+            return 0;
+        }
+
         try
         {
             if (batch is not null)
             {
                 string query = client is null ? "" : $"?client={Uri.EscapeDataString(client)}";
-                string json = await GetAsync($"/batches/{Uri.EscapeDataString(batch)}{query}").ConfigureAwait(false);
+                string json = await GetAsync($"/batches/{PathSegment.Of(batch)}{query}").ConfigureAwait(false);
                 return Responses.Parse(json, ClientJson.Default.BatchView).AwaitingRetry;
             }
 

@@ -122,9 +122,12 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
         settings.SavedNodes?.Follow(reporter, status);
         IReadOnlyList<Uri> given = settings.UsesSavedNodes ? settings.SavedNodes!.Current : settings.Nodes;
         MemberStatus[] mayVote = [.. status.Nodes.Where(node => !node.ComputeOnly)];
+
+        // A node that was given for HTTPS must not get the token over HTTP, because another one has answered that way.
         Uri[] advertised =
         [
             .. mayVote.OrderBy(node => !node.Alive).Select(node => node.ApiAddress).OfType<string>()
+                .Where(address => !given.Contains(NodeAddress.Parse(address, "https")))
                 .Select(address => NodeAddress.Parse(address, reporter.Scheme)).OfType<Uri>().Except(given),
         ];
 

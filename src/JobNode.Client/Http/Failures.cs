@@ -28,11 +28,12 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
         }
     }
 
-    /// <summary>A response tells more than a rejected certificate, and that more than silence.</summary>
+    /// <summary>A response tells most, then a rejected certificate, then another failed handshake, and silence least.</summary>
     public static int RankOf(JobNodeException failure) => failure switch
     {
-        { Status: not null } => 2,
-        { InnerException.InnerException: PeerRejectedException } => 1,
+        { Status: not null } => 3,
+        { InnerException.InnerException: PeerRejectedException } => 2,
+        { InnerException: HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError } } => 1,
         _ => 0,
     };
 
@@ -136,7 +137,8 @@ internal sealed class Failures(SettingNames settings, TimeProvider time)
             _ when error.InnerException is PeerRejectedException rejection => $"cannot trust {name}: {rejection.Message}",
             HttpRequestError.SecureConnectionError =>
                 $"the TLS handshake with {name} failed. If the node has no --api-cert, use {settings.Address} "
-                + $"http://{node.Authority}. Otherwise, check that this is its API port ({HostPort.DefaultApiPort} by default).",
+                + $"http://{node.Authority}, which is unencrypted. Otherwise, check that this is its API port "
+                + $"({HostPort.DefaultApiPort} by default).",
             HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError when isHttps =>
                 $"{silence} Choose another node with {settings.Node}.",
             _ when isHttps => $"{silence} Check that this is the node's API port, or choose another node with {settings.Node}.",

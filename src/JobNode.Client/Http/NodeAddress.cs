@@ -12,12 +12,18 @@ internal static class NodeAddress
         list.Split([',', ' ', '\t', '\r', '\n', '\uFEFF'], StringSplitOptions.RemoveEmptyEntries);
 
     /// <summary>Parses a list of addresses. Returns null if it is empty, or if one of them is invalid.</summary>
-    public static Uri[]? ParseList(string list, string scheme)
-    {
-        string[] addresses = Split(list);
-        Uri[] nodes = [.. addresses.Select(address => Parse(address, scheme)).OfType<Uri>()];
-        return nodes.Length > 0 && nodes.Length == addresses.Length ? [.. nodes.Distinct()] : null;
-    }
+    public static Uri[]? ParseList(string list, string scheme) => ParseList(list, _ => scheme);
+
+    /// <summary>
+    /// Parses the addresses that a user has given. One without a scheme means HTTPS if there is a CA, or if a token would
+    /// otherwise cross the network unencrypted.
+    /// </summary>
+    public static Uri[]? ParseGiven(string list, bool hasCa, bool hasToken) =>
+        ParseList(list, address => hasCa || (hasToken && !IsLoopback(address)) ? "https" : "http");
+
+    /// <summary>Writes a node's address for a suggested command, which must reach it with or without a token.</summary>
+    public static string ToArgument(string address, string scheme) =>
+        scheme == "http" && IsLoopback(address) ? address : $"{scheme}://{address}";
 
     /// <summary>Parses the valid ones of these addresses, with HTTPS as the default.</summary>
     public static Uri[] OverHttps(IEnumerable<string> addresses) =>
@@ -59,4 +65,14 @@ internal static class NodeAddress
     public static string NameOf(Uri node) =>
         (node.Scheme == Uri.UriSchemeHttp && node.AbsolutePath == "/" ? node.OriginalString["http://".Length..]
             : node.OriginalString).TrimEnd('/');
+
+    private static Uri[]? ParseList(string list, Func<string, string> schemeOf)
+    {
+        string[] addresses = Split(list);
+        Uri[] nodes = [.. addresses.Select(address => Parse(address, schemeOf(address))).OfType<Uri>()];
+        return nodes.Length > 0 && nodes.Length == addresses.Length ? [.. nodes.Distinct()] : null;
+    }
+
+    private static bool IsLoopback(string address) =>
+        HostPort.TryParse(address, HostPort.DefaultApiPort, out HostPort endpoint, out _) && endpoint.IsLoopback;
 }

@@ -27,10 +27,11 @@ internal sealed class OptionsParser(Func<string, string?> readVariable, StateFol
         string? caFile = options.CaFile ?? Find("JOBNODE_CA");
         string? tokenFile = options.Token is null ? options.TokenFile ?? Find("JOBNODE_TOKEN_FILE") : null;
         string? given = options.Nodes ?? options.HttpClient?.BaseAddress?.AbsoluteUri ?? Find("JOBNODE_NODE");
+        string? token = tokenFile is null ? ParseToken(options.Token ?? Find("JOBNODE_TOKEN")) : ReadToken(tokenFile);
         var settings = new ConnectionSettings
         {
-            Nodes = ParseNodes(given ?? folders.DefaultNode ?? NodeAddress.Default, caFile is null ? "http" : "https"),
-            Token = tokenFile is null ? ParseToken(options.Token ?? Find("JOBNODE_TOKEN")) : ReadToken(tokenFile),
+            Nodes = ParseNodes(given ?? folders.DefaultNode ?? NodeAddress.Default, caFile is not null, token is not null),
+            Token = token,
             ReadToken = tokenFile is null ? null : () => ReadToken(tokenFile),
             CaCertificates = caFile is null || options.HttpClient is not null ? null : NodeTrust.ReadCertificates(caFile),
             HttpClient = options.HttpClient,
@@ -44,7 +45,7 @@ internal sealed class OptionsParser(Func<string, string?> readVariable, StateFol
         return lookup.ApplyAsync(settings).GetAwaiter().GetResult();
     }
 
-    private static Uri[] ParseNodes(string nodes, string scheme)
+    private static Uri[] ParseNodes(string nodes, bool hasCa, bool hasToken)
     {
         // This comes first, because the other error would quote the password.
         if (nodes.Contains('@', StringComparison.Ordinal))
@@ -53,7 +54,7 @@ internal sealed class OptionsParser(Func<string, string?> readVariable, StateFol
                 "A node's address cannot have a user or password: remove them, and set a token.", nameof(nodes));
         }
 
-        return NodeAddress.ParseList(nodes, scheme) ?? throw new ArgumentException(
+        return NodeAddress.ParseGiven(nodes, hasCa, hasToken) ?? throw new ArgumentException(
             $"'{nodes}' is not a node's address. Write HOST:PORT or https://HOST:PORT, and separate several with commas.",
             nameof(nodes));
     }

@@ -1,4 +1,5 @@
 using System.Reflection;
+using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using JobNode.Runtime;
@@ -31,6 +32,7 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
                 JobView read = await client.ReadJobAsync(job.Id, "30s");
                 PulledJob pulled = (await client.PullCompletedAsync(10, null, "generated", key)).Single();
                 JobPage page = await client.ListJobsAsync("pulled", "generated", null, 10, null);
+                BatchView batch = (await client.ListBatchesAsync()).Single();
                 string refusal = "";
                 try
                 {
@@ -41,7 +43,7 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
                     refusal = error.Result.Type;
                 }
 
-                return $"{read.Name} {read.State} {pulled.Result == read.Result} {page.Jobs.Count} {refusal}";
+                return $"{read.Name} {read.State} {pulled.Result} {page.Jobs.Count} {batch.Name} {refusal}";
             }
         }
         """;
@@ -53,7 +55,6 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
         var settings = new CSharpClientGeneratorSettings
         {
             ClassName = "Client",
-            UseBaseUrl = false,
 
             // Code written against older versions, like the program above, must still compile when operations gain parameters.
             GenerateOptionalParameters = true,
@@ -64,7 +65,8 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
 
         Assembly assembly = CSharpProgram.Compile(OutputKind.DynamicallyLinkedLibrary, client, Program);
         var output = (Task<string>)assembly.GetType("Program")!.GetMethod("RunAsync")!.Invoke(null, [node.Http])!;
-        Assert.Equal("first completed True 1 /problems/already-finished", await output);
+        string result = Convert.ToHexStringLower(SHA512.HashData("a"u8));
+        Assert.Equal($"first completed {result} 1 generated /problems/already-finished", await output);
     }
 
     [Fact]
@@ -80,7 +82,29 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
         Assert.All(
             api["paths"]!.AsObject().SelectMany(path => path.Value!.AsObject()),
             operation => Assert.NotNull(operation.Value!["responses"]!["200"]!["content"]));
-        Assert.Single(api.ToJsonString().Split("#/components/schemas/ProblemView")[1..]);
+
+        // The shared response for errors, and a line of POST /jobs.
+        Assert.Equal(2, api.ToJsonString().AsSpan().Count("#/components/schemas/ProblemView"));
+    }
+
+    [Theory]
+    [InlineData("/batches", "get", "application/json", "array", "BatchPage")]
+    [InlineData("/jobs", "post", "application/x-ndjson", "EnqueuedJob", "ProblemView")]
+    public async Task The_description_admits_both_kinds_of_success(
+        string path, string method, string type, string usual, string other)
+    {
+        JsonNode api = JsonNode.Parse(await node.Http.GetStringAsync("/openapi.json"))!;
+        JsonArray choices = api["paths"]![path]![method]!["responses"]!["200"]!["content"]![type]!["schema"]!["oneOf"]!.AsArray();
+        Assert.Equal([usual, other], choices.Select(choice => $"{choice!["$ref"] ?? choice["type"]}".Split('/')[^1]));
+        Assert.NotEmpty(api["components"]!["schemas"]![other]!["required"]!.AsArray());
+    }
+
+    [Fact]
+    public async Task The_servers_url_is_right_behind_a_proxy()
+    {
+        JsonNode api = JsonNode.Parse(await node.Http.GetStringAsync("/openapi.json"))!;
+        string url = $"{Assert.Single(api["servers"]!.AsArray())!["url"]}";
+        Assert.Equal("https://example.com/hashing/", $"{new Uri(new Uri("https://example.com/hashing/openapi.json"), url)}");
     }
 
     [Fact]
@@ -88,7 +112,9 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
     {
         using JsonDocument description = JsonDocument.Parse(await node.Http.GetStringAsync("/openapi.json"));
         JsonElement enqueue = description.RootElement.GetProperty("paths").GetProperty("/enqueue").GetProperty("put");
-        Assert.True(enqueue.GetProperty("requestBody").GetProperty("content").TryGetProperty("application/octet-stream", out _));
+        Assert.Equal(
+            "multipart/form-data",
+            Assert.Single(enqueue.GetProperty("requestBody").GetProperty("content").EnumerateObject()).Name);
         Assert.Equal(["iterations"], enqueue.GetProperty("parameters").EnumerateArray()
             .Where(parameter => parameter.TryGetProperty("required", out JsonElement required) && required.GetBoolean())
             .Select(parameter => parameter.GetProperty("name").GetString()));

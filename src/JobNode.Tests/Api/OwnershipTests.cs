@@ -1,5 +1,10 @@
+using System.Net;
 using JobNode.Api;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Status;
 using JobNode.Client.Api;
+using JobNode.Membership.Reports;
+using JobNode.Protocol;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
@@ -30,12 +35,57 @@ public sealed class OwnershipTests
             {
                 ("both", "bo") => "all",
                 ("own", "bo") => "own if any",
-                ("own", "none" or "404") => "own",
+                ("own", "none" or "404" or "409") => "own",
                 ("bo", "bo") => "bo's",
                 (string with, string without) => with == without ? with : $"{with}, or else {without}",
             }));
             Assert.Equal(string.Join(" | ", row), string.Join(" | ", [row[0], row[1], .. found]));
         }
+    }
+
+    [Fact]
+    public async Task The_scope_own_hides_the_names_of_others_in_the_status_the_events_and_the_metrics()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync(nodes: 3);
+        await shared.ChangeAsync("visitor", "pause?batch=merger");
+        await shared.ChangeAsync("dev", "cancel?search=layoffs");
+        await shared.ChangeAsync("op", "pause?batch=audit&allClients=true");
+        await shared.ChangeAsync("op", "pause?client=production");
+        await shared.ChangeAsync("guest", "pause?batch=mine");
+        string[] names = ["visitor", "merger", "layoffs", "audit", "production"];
+
+        foreach (string route in (string[])["/status", "/events", "/metrics", "/members"])
+        {
+            string text = await ReadAsync("guest", route);
+            Assert.All(names, name => Assert.DoesNotContain(name, text));
+        }
+
+        Assert.Equal(
+            "of client guest in batch mine",
+            (await shared.ReadAsync("guest", "GET /status", ApiJson.Default.ClusterStatus)).Queue.PausedWork);
+        EventHistoryView history = await shared.ReadAsync("guest", "GET /events", ApiJson.Default.EventHistoryView);
+        Assert.Contains(history.Events, entry => entry.Kind == "started");
+        Assert.StartsWith("guest paused", Assert.Single(history.Events, entry => entry.Kind == "request").Text);
+        string events = await ReadAsync("consumer", "/events");
+        Assert.All(names, name => Assert.Contains(name, events));
+        Assert.Contains("in batch merger; in batch audit; of client production", await ReadAsync("consumer", "/status"));
+
+        string streamed = await shared.ReadStatusEventAsync("guest");
+        Assert.Contains("in batch mine", streamed);
+        Assert.All(names, name => Assert.DoesNotContain(name, streamed));
+
+        async Task<string> ReadAsync(string caller, string route) =>
+            await (await shared.SendAsync(caller, $"GET {route}")).EnsureSuccessStatusCode().Content.ReadAsStringAsync();
+    }
+
+    /// <summary>A node of 0.34 names no client in its events, and lists no rules in its reports.</summary>
+    [Fact]
+    public void The_scope_own_hides_the_requests_and_pauses_whose_client_is_unknown()
+    {
+        var guest = new Caller("guest", IPAddress.Loopback) { IsConfined = true };
+
+        Assert.False(EventHistory.IsVisibleTo(guest, new HistoryEvent { Kind = "request", Text = "guest removed ana" }));
+        Assert.Empty(new Report { PausedWork = "of client ana" }.ConfineTo("guest").PausedWork);
     }
 
     /// <summary>Sends a row's request for a new batch, and returns whose jobs it listed or changed, or its error.</summary>

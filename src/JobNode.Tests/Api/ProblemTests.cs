@@ -1,6 +1,7 @@
 using System.Reflection;
 using System.Text;
 using JobNode.Api;
+using JobNode.Api.Parsing;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Support;
@@ -34,6 +35,14 @@ public sealed class ProblemTests
         503, ProblemException.ToProblem(new LogFailedException(new IOException("full")), new DefaultHttpContext())?.Status);
 
     [Fact]
+    public void A_bug_is_not_blamed_on_the_body()
+    {
+        var http = new DefaultHttpContext { Request = { Headers = { ContentEncoding = "gzip" } } };
+        Exception[] bugs = [new InvalidOperationException("a bug"), new IOException("a bug"), new InvalidDataException("a bug")];
+        Assert.All(bugs, bug => Assert.Null(ProblemException.ToProblem(bug, http)));
+    }
+
+    [Fact]
     public void Problem_types_are_unique()
     {
         Problem[] all = [.. typeof(Problems).GetMethods(BindingFlags.Public | BindingFlags.Static)
@@ -46,7 +55,7 @@ public sealed class ProblemTests
     public async Task Only_server_errors_are_logged_and_control_characters_in_the_path_are_escaped()
     {
         var log = new RecordedLog();
-        await HandleAsync(new BadHttpRequestException("Unexpected end of request content."));
+        await HandleAsync(RequestBody.Truncated("Unexpected end of request content."));
         await HandleAsync(new OperationCanceledException());
         Assert.Empty(log.Lines);
 

@@ -1,4 +1,5 @@
 using System.Net.Http.Headers;
+using System.Net.ServerSentEvents;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Client.Api;
@@ -63,6 +64,16 @@ internal sealed class SharedCluster : IAsyncDisposable
 
     public async Task<T> ReadAsync<T>(string caller, string request, JsonTypeInfo<T> type, params string[] headers) =>
         (await SendAsync(caller, request, "", headers)).Read(type);
+
+    /// <summary>Returns the data of the first server-sent event of <c>GET /events</c>.</summary>
+    public async Task<string> ReadStatusEventAsync(string caller)
+    {
+        using var message = new HttpRequestMessage(HttpMethod.Get, Cluster.Api(_node, "/events"));
+        message.Headers.Authorization = new AuthenticationHeaderValue("Bearer", TokenOf(caller));
+        message.Headers.Accept.ParseAdd("text/event-stream");
+        using HttpResponseMessage response = await Cluster.Http.SendAsync(message, HttpCompletionOption.ResponseHeadersRead);
+        return (await SseParser.Create(await response.Content.ReadAsStreamAsync()).EnumerateAsync().FirstAsync()).Data;
+    }
 
     public async Task<string> EnqueueAsync(string caller, string query = "iterations=9") =>
         (await SendAsync(caller, $"PUT /enqueue?{query}", "data")).Read(ApiJson.Default.EnqueuedJob).Id;

@@ -130,6 +130,49 @@ public sealed class ClientSelectionTests
         Assert.Empty(node.Calls);
     }
 
+    [Theory]
+    [InlineData(Python, """
+        ana, op = (jobnode.Cluster("NODE", token=name * 12) for name in ("ana", "op"))
+        ana.enqueue("x", "1e12", batch="b")
+        change = op.cancel_jobs(state="pending")
+        print(change.jobs, "all_clients" in change.detail)
+        try: op.cancel_jobs(batch="b")
+        except jobnode.Refused as error: print(error.kind)
+        print(op.cancel_jobs(batch="b", client="op").jobs, op.pause_jobs(batch="b", all_clients=True).jobs,
+              op.resume_jobs(batch="b").jobs)
+        """)]
+    [InlineData(JavaScript, """
+        const [ana, op] = ["ana", "op"].map(name => new Cluster("NODE", { token: name.repeat(12) }));
+        const batch = "b";
+        await ana.enqueue("x", "1e12", { batch });
+        const change = await op.cancelJobs({ state: "pending" });
+        console.log(`${change.jobs} ${change.detail.includes("allClients") && "True"}`);
+        await op.cancelJobs({ batch }).catch(error => console.log(error.kind));
+        console.log([await op.cancelJobs({ batch, client: "op" }), await op.pauseJobs({ batch, allClients: true }),
+            await op.resumeJobs({ batch })].map(({ jobs }) => jobs).join(" "));
+        """)]
+    public async Task An_operator_without_jobs_changes_those_of_others_only_on_request(string program, string code)
+    {
+        using var tokens = TempPath.CreateFile();
+        await File.WriteAllTextAsync(
+            tokens, "anaanaanaanaanaanaanaanaanaanaanaana enqueue,pull ana\nopopopopopopopopopopopop admin op");
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = tokens });
+        await cluster.StartAsync();
+        string node = $"{cluster.OptionsOf(0).Listen}";
+        string output = await RunAsync(program, node, code.Replace("NODE", node, StringComparison.Ordinal));
+        Assert.Equal("0 True\njobs-of-others\n0 1 1\n", output);
+    }
+
+    [Theory]
+    [InlineData(Python, """cluster.cancel_jobs(state="pending")""")]
+    [InlineData(JavaScript, """await cluster.cancelJobs({ state: "pending" });""")]
+    public async Task A_change_names_its_caller_so_that_an_older_leader_does_not_widen_it(string program, string code)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => """{"jobs":0,"detail":""}""");
+        await RunAsync(program, node.Address, code);
+        Assert.Contains("client=ana", Assert.Single(node.Changes));
+    }
+
     [Fact]
     public async Task An_unknown_option_of_an_older_javascript_method_is_reported_once_and_breaks_no_program()
     {

@@ -319,8 +319,6 @@ public sealed class ClientUseTests
         var results = new FakeResults(15);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
         string output = await RunAsync(Python, node.Address, """
-            import warnings
-            warnings.simplefilter("ignore", DeprecationWarning)
             parent = os.getpid()
             for number, result in enumerate(cluster.results(10)):
                 print(result.id, flush=True)

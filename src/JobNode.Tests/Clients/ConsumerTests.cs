@@ -47,13 +47,17 @@ public sealed class ConsumerTests
 
     [Theory]
     [InlineData(Python, "break")]
+    [InlineData(Python, "raise ValueError")]
     [InlineData(JavaScript, "break;")]
-    public async Task A_program_that_asks_for_one_result_consumes_it_permanently(string program, string body)
+    [InlineData(JavaScript, "throw new Error()")]
+    public async Task The_last_result_is_redelivered_too_if_the_loop_exits_early(string program, string body)
     {
-        var results = new FakeResults(2);
+        var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
-        await Shell.RunAsync(Fill(program, node, "1", body));
-        Assert.Equal(["1"], results.Acknowledged);
+        await Shell.TryAsync(Fill(program, node, "1", body));
+        Assert.Empty(results.Acknowledged);
+        results.Time.Advance(TimeSpan.FromSeconds(1));
+        Assert.Equal(2, Assert.Single(results.Pull(1, "another", TimeSpan.FromSeconds(1))).Deliveries);
     }
 
     [Theory]
@@ -80,23 +84,21 @@ public sealed class ConsumerTests
     [InlineData(ClientProgram.Python, """
         import warnings
         warnings.simplefilter("always")
-        next(cluster.results(float("inf")))
-        print("so far, nothing", flush=True)
-        for _ in range(2): list(cluster.results(1))
+        cluster.ack(next(cluster.results(1)).id)
+        list(cluster.results(2))
         """)]
     [InlineData(ClientProgram.JavaScript, """
-        for await (const _ of cluster.results(Infinity)) break;
-        console.log("so far, nothing");
-        for (let call = 0; call < 2; call++) for await (const _ of cluster.results(1));
+        for await (const { id } of cluster.results(1)) { await cluster.ack(id); break; }
+        for await (const _ of cluster.results(2));
         """)]
-    public async Task Only_a_loop_with_a_count_is_deprecated_and_it_says_so_once(string program, string code)
+    public async Task The_last_result_is_acknowledged_by_hand_or_by_the_end_of_the_loop_without_a_warning(
+        string program, string code)
     {
-        await using FakeNode node = await FakeNode.StartAsync(new FakeResults(3).Answer);
+        var results = new FakeResults(3);
+        await using FakeNode node = await FakeNode.StartAsync(results.Answer);
 
-        string[] lines = (await ClientProgram.RunAsync(program, node.Address, code)).Split('\n');
-
-        Assert.Equal("so far, nothing", lines[0]);
-        Assert.Contains("Use process(", Assert.Single(lines, line => line.Contains("DeprecationWarning")));
+        Assert.Equal("", await ClientProgram.RunAsync(program, node.Address, code));
+        Assert.Equal(["1", "2", "3"], results.Acknowledged);
     }
 
     /// <summary>A supervisor restarts the consumer, which takes longer than the lease or the release of a result.</summary>
@@ -154,7 +156,6 @@ public sealed class ConsumerTests
         cluster.process(id, count=1)
         """)]
     [InlineData(ClientProgram.JavaScript, """
-        process.noDeprecation = true;
         const { pull, ack } = cluster;
         cluster.pull = (top, options) => console.log("pull") ?? pull.call(cluster, top, { ...options });
         cluster.ack = ids => console.log("ack", ...ids) ?? ack.call(cluster, ids);

@@ -410,6 +410,10 @@ public sealed class DotNetClientTests : IClassFixture<OneNode>, IDisposable
     [InlineData("JOBNODE_NODE=\"a, b:1\"", "http://a:5000/ http://b:1/", null)]
     [InlineData("JOBNODE_NODE=https://a/prefix;JOBNODE_TOKEN=Bearer abc", "https://a/prefix/", "abc")]
     [InlineData("JOBNODE_NODE=;JOBNODE_TOKEN=abc;JOBNODE_TOKEN_FILE=FILE", "http://127.0.0.1:5000/", "mine")]
+    [InlineData("JOBNODE_NODE=10.0.0.1,http://b:1;JOBNODE_TOKEN=abc", "https://10.0.0.1:5000/ http://b:1/", "abc")]
+    [InlineData("JOBNODE_NODE=127.0.0.1.a,::2;JOBNODE_TOKEN_FILE=FILE", "https://127.0.0.1.a:5000/ https://[::2]:5000/", "mine")]
+    [InlineData("JOBNODE_NODE=LocalHost:1,127.9.9.9:1;JOBNODE_TOKEN=abc", "http://localhost:1/ http://127.9.9.9:1/", "abc")]
+    [InlineData("JOBNODE_NODE=[::1]:1,a:1;JOBNODE_TOKEN=abc", "http://[::1]:1/ https://a:1/", "abc")]
     public void The_variables_of_the_command_line_are_the_defaults(string variables, string nodes, string? token)
     {
         File.WriteAllText(_file, "# a comment\r\n* pull\r\nmine pull ana\r\n", Encoding.Unicode);

@@ -28,6 +28,33 @@ public sealed class FailoverListTests
         Assert.Equal(1, nodes.Count);
     }
 
+    [Fact]
+    public void A_node_that_was_given_for_HTTPS_is_not_learned_for_HTTP()
+    {
+        var settings = new ConnectionSettings
+        {
+            Nodes = NodeAddress.ParseGiven("127.0.0.1,b", hasCa: false, hasToken: true)!,
+            Names = SettingNames.OfLibrary,
+            Warn = Assert.Fail,
+            Time = new ManualClock(),
+        };
+        var nodes = new FailoverList(settings, _ => Task.FromResult<StatusResponse?>(null));
+
+        nodes.TryAdopt(nodes.Current, StatusOf("127.0.0.1", "b"));
+
+        Assert.Equal(2, nodes.Count);
+    }
+
+    [Theory]
+    [InlineData("10.0.0.2:5000", "http", "http://10.0.0.2:5000")]
+    [InlineData("127.0.0.1:5000", "http", "127.0.0.1:5000")]
+    [InlineData("127.0.0.1:5000", "https", "https://127.0.0.1:5000")]
+    public void A_suggested_address_keeps_its_scheme_with_a_token(string address, string scheme, string argument)
+    {
+        Assert.Equal(argument, NodeAddress.ToArgument(address, scheme));
+        Assert.Equal(scheme, NodeAddress.ParseGiven(argument, hasCa: false, hasToken: true)![0].Scheme);
+    }
+
     private static StatusResponse StatusOf(params string[] addresses)
     {
         ClusterStatus status = TestStatus.StatusOf([.. addresses.Select(address => TestStatus.Node(address))]);

@@ -75,10 +75,11 @@ public sealed class BackupServiceTests : IDisposable
     {
         const string Script = """
             service=$PWD/deploy/systemd/backup.sh
-            HOME=$(mktemp -d) && cd && trap 'kill $(jobs -p) || true; wait; umount disk small; rm -r "$HOME"' EXIT
-            mkdir disk small
+            HOME=$(mktemp -d) && cd && trap 'kill $(jobs -p) || true; wait; umount disk small inodes; rm -r "$HOME"' EXIT
+            mkdir disk small inodes
             mount -t tmpfs -o size=24m none disk
             mount -t tmpfs -o size=8m none small
+            mount -t tmpfs -o size=24m,nr_inodes=7 none inodes
             ip link set lo up
             export PATH=${JOBNODE%/*}:$PATH JOBNODE_DATA_DIR=$HOME/disk/data JOBNODE_MIN_FREE_DISK=4MiB BACKUP_KEEP=24
             jobnode serve --threads 0 >log 2>&1 &
@@ -96,6 +97,8 @@ public sealed class BackupServiceTests : IDisposable
             say "the node's disk is full" bash "$service"
             sleep 1
             JOBNODE_MIN_FREE_DISK=1GiB say "another cause" bash "$service"
+            export BACKUP_DIR=$HOME/inodes && fill inodes
+            BACKUP_KEEP=2 say "not even an empty file fits, as on a full XFS" bash "$service"
             """;
         Needs.Namespaces("--net", "--mount");
 
@@ -103,7 +106,7 @@ public sealed class BackupServiceTests : IDisposable
             "unshare --net --mount bash -euc \"$SCRIPT\"", ("SCRIPT", Script), ("JOBNODE", Needs.QuickBuild()));
 
         string[] steps = run.Output.Split("== ")[1..];
-        Assert.True(steps.Length == 4, run.Output);
+        Assert.True(steps.Length == 5, run.Output);
         Assert.Matches(@"its disk is full\. Free some space.*\nexit code 1\n", steps[0]);
         Assert.Matches(@"\nSaved .*\n3 left", steps[1]);
         Assert.Matches(@"(?s)kept \d+ instead of 24 backups.*BACKUP_DIR", steps[2]);
@@ -111,6 +114,7 @@ public sealed class BackupServiceTests : IDisposable
         Assert.Matches(@"\nSaved .*\n.* lacks \d+ MiB.*BACKUP_DIR", steps[3]);
         Assert.InRange(CountLeft(steps[2]), 5, 18);
         Assert.Equal(CountLeft(steps[2]) + 1, CountLeft(steps[3]));
+        Assert.Matches(@"\nSaved .*\n(.*\n)*2 left", steps[4]);
 
         static int CountLeft(string step) => int.Parse(step.Split('\n')[^2].Split(' ')[0]);
     }

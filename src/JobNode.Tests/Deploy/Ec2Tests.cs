@@ -451,6 +451,17 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [Theory]
+    [InlineData("", "* enqueue,pull,own")]
+    [InlineData(Deployed, "* enqueue,pull")]
+    public async Task A_new_cluster_confines_callers_without_a_token_and_an_old_one_keeps_its_line(string stack, string line)
+    {
+        Shell run = await RunAsync($"{MakeCertificate("named_curve", "mine")}; {stack} deploy/deploy.sh");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Equal(line, File.ReadAllLines($"{_directory}/api-tokens")[^1]);
+    }
+
+    [Theory]
     [InlineData("", "api-tokens")]
     [InlineData($"deploy/deploy.sh >/dev/null; {Deployed}", "push")]
     public async Task A_token_can_be_required_of_a_new_or_running_cluster(string before, string lastChange)

@@ -29,7 +29,7 @@ public sealed partial class RecipeTests : IDisposable
         await RunAsync(cluster, $$"""
             echo "the secret" >key.txt
             setsid nohup {{create.TrimEnd()}} >nohup.out 2>&1 & command=$!
-            until jobnode jobs --state pulled | grep -q chain; do kill -0 $command; sleep 0.05; done
+            until jobnode jobs --state completed | grep -q chain; do kill -0 $command; sleep 0.05; done
             kill -9 -- -$command
             jobnode pull --all >/dev/null
             """);
@@ -69,7 +69,7 @@ public sealed partial class RecipeTests : IDisposable
             kill $command && ! wait $command || exit 1
             grep -q "from the beginning.*$progress" other.log
             rm "$(sed -n 's/.*saving progress in \(.*\) until.*/\1/p' other.log)"
-            start=$(sed -n '2s/ .*//p' "$progress")
+            start=$(sed -n '4s/ .*//p' "$progress")
             nohup {{create}} >nohup.out 2>&1
             {{Refused(create, "already exists")}}
             grep -c "$start" lock.json

@@ -55,7 +55,8 @@ public sealed class CurrentConfigTests : IAsyncDisposable
         using var anonymous = new HttpClient();
         Task<HttpResponseMessage> pull = anonymous.PostAsync(_cluster.Api(1, "/pullCompleted?top=1&wait=60"), null);
         Task<HttpResponseMessage> read = anonymous.GetAsync(_cluster.Api(1, $"/jobs/{job}?wait=60"));
-        await using Stream stream = await anonymous.GetStreamAsync(_cluster.Api(1, "/events"));
+        using var eventSource = new HttpClient { DefaultRequestHeaders = { { "Accept", "text/event-stream" } } };
+        await using Stream stream = await eventSource.GetStreamAsync(_cluster.Api(1, "/events"));
         await _cluster.UntilPullsWaitAsync(1);
         await Wait.UntilAsync(() => _cluster.Get<JobWaiters>(0).Count == 1, "the read waits");
 

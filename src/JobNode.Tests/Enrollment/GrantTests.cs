@@ -124,7 +124,8 @@ public sealed class GrantTests
         Assert.Equal([tokens[3]], tokens.Where(token => cluster.Nodes.Get<AcceptedTokens>(0).Find(token) is not null));
         Assert.Equal($"{job["id"]}", (await SendAsync(cluster, 0, $"GET /jobs/{job["id"]}", tokens[3]))["id"]!.ToString());
         Assert.NotNull((await SendAsync(cluster, 0, "GET /status", tokens[3]))["verdict"]);
-        Assert.Contains("operator", $"{(await SendAsync(cluster, 0, "GET /events?last=1h", tokens[3]))["events"]}");
+        string events = $"{(await SendAsync(cluster, 0, "GET /events?last=1h", tokens[3]))["events"]}";
+        Assert.Equal((true, false), (events.Contains("has started"), events.Contains("operator")));
         await cluster.SucceedAsync($"invite client {Name} --scopes pull");
         Assert.Contains("1 token and 1 invitation", await cluster.SucceedAsync($"tokens remove {Name}"));
     }

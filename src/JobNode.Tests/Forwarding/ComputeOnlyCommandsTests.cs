@@ -23,8 +23,8 @@ public sealed class ComputeOnlyCommandsTests
     [Fact]
     public void Of_all_kinds_only_those_of_a_workers_own_routes_are_allowed()
     {
-        RandomCommands[] sources = [new(1), new(2) { IsMostlyNacks = true }];
-        ILookup<int, Command> byKind = Enumerable.Range(0, 5_000).Select(i => sources[i % 2].Next())
+        RandomCommands[] sources = [new(1), new(2) { IsMostlyNacks = true }, new(3) { HasSecretAndLongJobs = true }];
+        ILookup<int, Command> byKind = Enumerable.Range(0, 5_000).Select(i => sources[i % 3].Next())
             .Append(sources[0].NextConfigChange())
             .ToLookup(command => (int)command.KindCase);
 
@@ -34,6 +34,14 @@ public sealed class ComputeOnlyCommandsTests
         Assert.True(Allows(new Command { Cancel = new JobId(0).ToBytes() }));
         Assert.False(Allows(new Command()));
     }
+
+    [Theory]
+    [InlineData("0123456789abcdef", true)]
+    [InlineData("", false)]
+    [InlineData("..", false)]
+    [InlineData("a'; reboot '", false)]
+    public void Only_what_could_be_a_nodes_ID_is_quarantined(string node, bool isAllowed) =>
+        Assert.Equal(isAllowed, Allows(new Command { Quarantine = new Quarantine { Node = node } }));
 
     [Fact]
     public void A_command_that_an_older_voter_would_halt_at_is_refused()
@@ -51,7 +59,12 @@ public sealed class ComputeOnlyCommandsTests
     public void A_spoiled_command_that_is_allowed_can_be_applied_and_restored(int seed)
     {
         var random = new Random(seed);
-        var commands = new RandomCommands(seed) { IsMostlyNacks = seed % 4 == 0, IsMostlyRuns = seed % 4 == 1 };
+        var commands = new RandomCommands(seed)
+        {
+            IsMostlyNacks = seed % 4 == 0,
+            IsMostlyRuns = seed % 4 == 1,
+            HasSecretAndLongJobs = seed % 4 == 2,
+        };
         var machine = new JobStateMachine();
         machine.Apply(RandomCommands.NameClients(), commands.NextTimeMs());
         for (int step = 1; step <= 2_000; step++)

@@ -7,6 +7,7 @@ using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Health;
@@ -149,14 +150,19 @@ public sealed class HealthTests
         await WaitForVerdictAsync(cluster, 2, "Stopped.", $"{string.Join(" and ", others)} are {Reason}");
     }
 
-    [Fact]
-    public async Task API_ports_in_peers_are_reported_as_a_mistake()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task API_ports_in_peers_are_reported_as_a_mistake(bool hasTls)
     {
+        using var certificates = new CertificateFolder();
+        TlsFiles? tls = hasTls ? certificates.Make("a") : null;
         await using var cluster = new ClusterUnderTest(3);
         HostPort[] wrong = [.. Enumerable.Range(0, 3).Select(node => cluster.OptionsOf(node).Listen)];
         for (int node = 0; node < 3; node++)
         {
-            cluster.Change(node, options => options with { Peers = wrong });
+            cluster.Change(
+                node, options => options with { Peers = wrong, ClusterTls = tls, ApiTls = tls, ApiAlsoPlain = hasTls });
         }
 
         await cluster.StartAsync();

@@ -1,7 +1,10 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using JobNode.Hosting;
+using JobNode.Platform;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.Options;
@@ -15,6 +18,41 @@ public sealed class ConnectionTests
 
     /// <summary>Kestrel requires a grace period of more than a second.</summary>
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(1.1);
+
+    [Theory]
+    [InlineData(256, 1024)]
+    [InlineData(512, 2048)]
+    [InlineData(1024, 2048)]
+    [InlineData(1536, 3072)]
+    [InlineData(2048, 4096)]
+    [InlineData(65_536, 4096)]
+    public void The_default_limit_grows_with_the_memory(long containerMiB, int expected) => Assert.Equal(
+        Math.Min(expected, ResourceLimits.OpenFiles / 3), ConnectionLimits.DefaultFor(heapBytes: (containerMiB << 20) / 4 * 3));
+
+    [Theory]
+    [InlineData(8, 4)]
+    [InlineData(1024, 512)]
+    [InlineData(2048, 1024)]
+    [InlineData(4096, 1024)]
+    [InlineData(10_000, 2500)]
+    public void One_address_gets_a_quarter_or_up_to_half_of_a_low_limit(int max, int expected) =>
+        Assert.Equal(expected, ConnectionLimits.PerAddress(max));
+
+    [Fact]
+    public async Task Over_TLS_a_client_that_prefers_HTTP_2_is_served_HTTP_1_1()
+    {
+        using var certificates = new CertificateFolder();
+        await using var cluster = new ClusterUnderTest(
+            1, adapt: (options, _) => options with { ApiTls = certificates.Make("a"), ApiAlsoPlain = true });
+        await cluster.StartAsync();
+        using var handler = new SocketsHttpHandler();
+        handler.SslOptions.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
+        using var client = new HttpClient(handler) { DefaultRequestVersion = HttpVersion.Version20 };
+
+        using HttpResponseMessage response = await client.GetAsync($"https://{cluster.OptionsOf(0).Listen}/livez");
+
+        Assert.Equal((HttpStatusCode.OK, HttpVersion.Version11), (response.StatusCode, response.Version));
+    }
 
     [Fact]
     public async Task Idle_connections_block_neither_other_clients_nor_health_checks()

@@ -5,6 +5,7 @@ using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Raft.Proposing;
 using JobNode.Tests.Jobs.Batches;
 using JobNode.Tests.Support;
@@ -24,6 +25,11 @@ public sealed class JobStateMachineTests
     [Theory]
     [Seeds(100, quick: 20, First = 0)]
     public void A_history_of_nacks_matches_the_reference_model(int seed) => RunHistory(seed, seen: [], isMostlyNacks: true);
+
+    [Theory]
+    [Seeds(200, quick: 40, First = 0)]
+    public void A_history_of_secret_and_long_jobs_matches_the_reference_model(int seed) =>
+        RunHistory(seed, seen: [], hasSecretAndLongJobs: true);
 
     [Fact]
     [SystemTest]
@@ -260,11 +266,16 @@ public sealed class JobStateMachineTests
             new Command { Enqueue = new Job { Id = Number(9), Digest = Digest(0), Iterations = 10 } }, timeMs);
     }
 
-    private static void RunHistory(int seed, HashSet<string> seen, bool isMostlyNacks = false)
+    private static void RunHistory(int seed, HashSet<string> seen, bool isMostlyNacks = false, bool hasSecretAndLongJobs = false)
     {
         const int Commands = 120;
         var random = new Random(seed);
-        var commands = new RandomCommands(seed) { IsMostlyRuns = seed % 2 == 0, IsMostlyNacks = isMostlyNacks };
+        var commands = new RandomCommands(seed)
+        {
+            IsMostlyRuns = seed % 2 == 0,
+            IsMostlyNacks = isMostlyNacks,
+            HasSecretAndLongJobs = hasSecretAndLongJobs,
+        };
         int maxJobs = (seed % 3) switch { 0 => 10, 1 => 70, _ => 1_000 };
         var model = new ReferenceModel(maxJobs);
         var machine = new JobStateMachine(maxJobs);
@@ -296,7 +307,7 @@ public sealed class JobStateMachineTests
             UInt128 checksum = machine.Tables.Checksum;
             Assert.True(checksum == machine.Tables.RecomputeChecksum(), where);
             bool isIncremental = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.EvictCancelled
-                or Command.KindOneofCase.ExpireTombstones
+                or Command.KindOneofCase.ExpireTombstones or Command.KindOneofCase.ExpireShort
                 or Command.KindOneofCase.Bury or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
 
             // A run may count a retried file twice, and a job that is listed twice moves to the back twice.
@@ -312,6 +323,7 @@ public sealed class JobStateMachineTests
             {
                 AssertSame(model, machine.Tables, unfinished, random, where);
                 AssertSameLists(model, machine.Tables, where);
+                AssertBackupHasAllButSecretJobs(model, machine.Tables, where);
                 byte[] bytes = Write(new JobSnapshot(machine.Tables));
                 snapshots.Add((new JobSnapshot(machine.Tables), bytes));
                 if (random.Next(2) == 0)
@@ -325,6 +337,30 @@ public sealed class JobStateMachineTests
         seen.UnionWith(model.Runs.UsedRules);
         Assert.All(snapshots, snapshot => Assert.True(
             snapshot.Bytes.AsSpan().SequenceEqual(Write(snapshot.Frozen)), $"seed {seed}: a snapshot changed"));
+    }
+
+    private static void AssertBackupHasAllButSecretJobs(ReferenceModel model, JobTables tables, string where)
+    {
+        if (!model.All.Any(job => job.IsSecret))
+        {
+            return;
+        }
+
+        byte[] backup = Write(LogProtocol.ToBackup(tables, new SnapshotHeader()));
+        JobTables restored = JobSnapshot.Read(new MemoryStream(backup));
+        Assert.True(model.All.Where(job => !job.IsSecret).SequenceEqual(ListAll(restored).Select(job => job.ToJob())), where);
+        Assert.True(Version.Parse(JobSnapshot.ReadHeader(new MemoryStream(backup)).NeededVersion) <= new Version(0, 30), where);
+        Assert.Equal(LogProtocol.SecretJobs, LogProtocol.RequiredBy(tables));
+
+        // What the secret jobs have left behind, such as a client without jobs, must not trip any later command.
+        var machine = new JobStateMachine { Tables = restored };
+        var commands = new RandomCommands(backup.Length);
+        for (int i = 0; i < 50; i++)
+        {
+            machine.Apply(commands.Next(), commands.NextTimeMs());
+        }
+
+        Assert.True(restored.Checksum == JobSnapshot.Read(new MemoryStream(Write(new JobSnapshot(restored)))).Checksum, where);
     }
 
     /// <summary>Tracks the pending jobs from events alone, as the dispatcher does.</summary>

@@ -27,6 +27,9 @@ internal sealed class RandomCommands(int seed)
     /// <summary>Whether most commands lease results and hand them back.</summary>
     public bool IsMostlyNacks { get; init; }
 
+    /// <summary>Whether some jobs are secret or long. A secret one mostly has a batch of its own, but may try any.</summary>
+    public bool HasSecretAndLongJobs { get; init; }
+
     /// <summary>Returns a timestamp that occasionally goes backward, as it can after a leader change.</summary>
     public long NextTimeMs()
     {
@@ -44,6 +47,7 @@ internal sealed class RandomCommands(int seed)
             2 => new Command { EvictCancelled = 2 },
             3 or 4 => new Command { Bury = new Bury { Max = 3 } },
             5 when !IsMostlyRuns => new Command { ExpireTombstones = new() { FinishedBeforeMs = _timeMs - 100, Max = 2 } },
+            < 18 when HasSecretAndLongJobs => NextSecretOrLong(),
             < 48 when IsMostlyNacks => NextOfConsumer(),
             < 20 => NextOfRun(),
             < 46 when IsMostlyRuns => NextOfRun(),
@@ -95,6 +99,17 @@ internal sealed class RandomCommands(int seed)
         NameClients = new NameClients
         {
             Names = { Enumerable.Range(0, 3).Select(i => new ClientName { Client = (uint)i, Name = $"client{i}" }) },
+        },
+    };
+
+    private Command NextSecretOrLong() => _random.Next(6) switch
+    {
+        0 => new Command { EnqueueWithHash = new Job(AnyJob()) { IsSecret = true, HasProof = _random.Next(2) == 0 } },
+        1 or 2 => new Command { EnqueueWithHash = new Job(AnyJob(batch: 3)) { IsSecret = true } },
+        3 => new Command { EnqueueWithHash = new Job(AnyJob()) { Iterations = 1_000_000_000, Result = AnyDigest() } },
+        _ => new Command
+        {
+            ExpireShort = new() { Expire = new Expire { FinishedBeforeMs = AnyCutoff(), Max = (uint)_random.Next(1, 6) } },
         },
     };
 

@@ -92,6 +92,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.NameClients => NameClients(),
             Command.KindOneofCase.UseFairLimits => UseFairLimits(),
             Command.KindOneofCase.Expire => Expire(command.Expire),
+            Command.KindOneofCase.ExpireShort => Expire(command.ExpireShort.Expire, sparesLongJobs: true),
             Command.KindOneofCase.EvictCancelled => EvictCancelled((int)command.EvictCancelled),
             Command.KindOneofCase.Bury => Bury((int)command.Bury.Max),
             Command.KindOneofCase.Quarantine => new Outcome { Code = Quarantine(command.Quarantine) },
@@ -259,8 +260,9 @@ internal sealed class ReferenceModel(int maxJobs)
     private Outcome Enqueue(Job command, bool hasProof, string owner, RunState? run)
     {
         RunState? holder = null;
-        bool IsRetryOf(Job first) => (first.Digest, first.Iterations, first.Priority, first.HasProof, first.Hash)
-            == (command.Digest, command.Iterations, command.Priority, hasProof, command.Hash);
+        hasProof &= !command.IsSecret;
+        bool IsRetryOf(Job first) => (first.Digest, first.Iterations, first.Priority, first.HasProof, first.Hash, first.IsSecret)
+            == (command.Digest, command.Iterations, command.Priority, hasProof, command.Hash, command.IsSecret);
         if (_firstByKey.TryGetValue(command.Key, out Job? first))
         {
             if (!IsRetryOf(first))
@@ -277,6 +279,12 @@ internal sealed class ReferenceModel(int maxJobs)
         else if (command.SourceKey == 0 && _tombstones.Find(known => known.First.Key == command.Key).First is { } buried)
         {
             return IsRetryOf(buried) ? new() { Code = Code.Duplicate, Id = buried.Id } : new() { Code = Code.KeyReused };
+        }
+
+        bool lacksBatch = command.IsSecret && command.BatchKey.IsEmpty;
+        if (lacksBatch || InBatch(command.BatchKey).Any(job => job.IsSecret != command.IsSecret))
+        {
+            return new Outcome { Code = Code.KeyReused, MixesSecretJobs = true };
         }
 
         if (command.ClientJobsMax > 0
@@ -407,7 +415,12 @@ internal sealed class ReferenceModel(int maxJobs)
             Finish(job, JobState.Cancelled, _cancelled);
         }
 
-        return job.State == JobState.Cancelled ? Code.Ok : Code.AlreadyFinished;
+        if (job.IsSecret)
+        {
+            Bury(job.State == JobState.Cancelled ? _cancelled : _completed, job, _nowMs);
+        }
+
+        return job.IsSecret || job.State == JobState.Cancelled ? Code.Ok : Code.AlreadyFinished;
     }
 
     private Outcome CancelBatch(CancelBatch command)
@@ -534,7 +547,7 @@ internal sealed class ReferenceModel(int maxJobs)
 
         // A batch's results come in enqueue order, unless those of other clients have to be skipped.
         IEnumerable<Job> queue = (pull.BatchKey.IsEmpty || own.Length < all.Length ? own : scope.Where(own.Contains))
-            .Where(job => !_leases.Values.Any(lease => lease.Jobs.Contains(job)));
+            .Where(job => !job.IsSecret && !_leases.Values.Any(lease => lease.Jobs.Contains(job)));
         List<Job> order = [.. (pull.Newest ? queue.Reverse() : queue).Where(job => !_failed.ContainsKey(job.Id))];
         foreach (Job retry in queue.Where(job => _failed.ContainsKey(job.Id)).OrderBy(job => _failed[job.Id]))
         {
@@ -605,7 +618,7 @@ internal sealed class ReferenceModel(int maxJobs)
         }
 
         List<Job> taken = [.. command.Jobs.Distinct().Where(isVisible).Select(id => _jobs.GetValueOrDefault(id)).OfType<Job>()
-            .Where(_completed.Contains)];
+            .Where(job => !job.IsSecret && _completed.Contains(job))];
         RemoveFromLeases(taken.Contains);
         Take(taken);
         if (taken.Count > 0)
@@ -688,37 +701,42 @@ internal sealed class ReferenceModel(int maxJobs)
         {
             bool isLastOfPart = Runs.EntryOf(job.Id) is { } entry && !Runs.Entries.Any(other =>
                 other != entry && (other.Batch, other.Owner, other.Job.State) == (entry.Batch, entry.Owner, JobState.Cancelled));
-            if (isLastOfPart)
+            if (!isLastOfPart)
             {
-                continue;
+                Bury(_cancelled, job, job.FinishedMs);
             }
-
-            Job? first = _firstByKey.Values.FirstOrDefault(first => first.Id == job.Id);
-            if (first is not null && !_tombstones.Exists(known => known.First.Key == first.Key))
-            {
-                _tombstones.Add((first, job.FinishedMs));
-            }
-
-            Evict(_cancelled, job);
         }
 
         return new Outcome();
     }
 
-    private Outcome Expire(Expire expire)
+    private void Bury(List<Job> queue, Job job, long cancelledMs)
     {
+        Job? first = _firstByKey.Values.FirstOrDefault(first => first.Id == job.Id);
+        if (first is not null && !_tombstones.Exists(known => known.First.Key == first.Key))
+        {
+            _tombstones.Add((first, cancelledMs));
+        }
+
+        Evict(queue, job);
+    }
+
+    private Outcome Expire(Expire expire, bool sparesLongJobs = false)
+    {
+        bool MayExpire(Job job) => !sparesLongJobs || job.Iterations < 1_000_000_000;
         for (uint left = expire.Max; left > 0; left--)
         {
-            if (_pulls.Count > 0 && _pulls[0].TimeMs < expire.FinishedBeforeMs)
+            int first = _pulls.FindIndex(pull => pull.Jobs.Count == 0 || pull.Jobs.Exists(MayExpire));
+            if (first >= 0 && _pulls[first].TimeMs < expire.FinishedBeforeMs)
             {
                 // Evicting the pull record also counts against the limit.
-                if (_pulls[0].Jobs.Count == 0)
+                if (_pulls[first].Jobs.Count == 0)
                 {
-                    _pulls.RemoveAt(0);
+                    _pulls.RemoveAt(first);
                 }
                 else
                 {
-                    EvictFirst(_pulls[0].Jobs);
+                    Evict(_pulls[first].Jobs, _pulls[first].Jobs.First(MayExpire));
                 }
             }
             else if (_cancelled.Count > 0 && _cancelled[0].FinishedMs < expire.FinishedBeforeMs)

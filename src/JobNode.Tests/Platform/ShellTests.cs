@@ -8,6 +8,13 @@ public sealed class ShellTests
     [InlineData("/var/lib/jobnode", "/var/lib/jobnode")]
     [InlineData("/srv/my data", "'/srv/my data'")]
     [InlineData("/srv/o'neil", @"'/srv/o'\''neil'")]
+    [InlineData("=ls", "'=ls'")]
+    [InlineData("a:=ls", "'a:=ls'")]
+    [InlineData("~root", "'~root'")]
+    [InlineData("{a,b}", "'{a,b}'")]
+    [InlineData("^a", "'^a'")]
+    [InlineData("!!", "'!!'")]
+    [InlineData("", "''")]
     public void A_word_for_a_POSIX_shell_is_quoted_if_necessary(string word, string expected) =>
         Assert.Equal(expected, Shell.QuoteForPosix(word));
 

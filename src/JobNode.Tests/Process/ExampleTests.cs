@@ -72,6 +72,16 @@ public sealed class ExampleTests
     }
 
     [Fact]
+    public async Task A_proof_in_UTF16_needs_its_byte_order_mark()
+    {
+        using var proof = TempPath.CreateFile();
+        await File.WriteAllBytesAsync(proof, Encoding.Unicode.GetBytes(Vectors.Read("proofs/good.txt")));
+        (string output, string errors) = await RunAsync("examples/verify.py", proof, proof);
+        Assert.Equal("", output);
+        Assert.Contains("save it as UTF-8", errors);
+    }
+
+    [Fact]
     public async Task A_lock_can_be_opened_without_jobnode_and_resumed_from_a_checkpoint()
     {
         string secret = Vectors.ReadJson("locks.json").Get<string>("secret");

@@ -38,6 +38,83 @@ public sealed class RetentionSweeperTests
         Assert.Empty(Expire(_leader));
     }
 
+    [Fact]
+    public void A_long_result_stays_until_a_retention_is_set_and_needs_the_new_command_only_once_it_is_due()
+    {
+        Propose(Enqueue(1), Pull(1));
+        _real.Advance(Day + Second);
+        Propose(Enqueue(2), EnqueueLong(3), Enqueue(4), Pull(2, top: 3), Enqueue(5), Pull(3));
+        Assert.Equal([2, 3, 4, 5], Expire(_leader));
+        Assert.False(HasLoggedNewCommand());
+
+        _real.Advance(Day + Second);
+        Assert.Equal([3], Expire(_leader));
+        Assert.True(HasLoggedNewCommand());
+        Assert.Equal([3], Expire(_leader));
+        Assert.Empty(Expire(_leader, isRetentionSet: true));
+    }
+
+    [Fact]
+    public void Beside_an_older_voter_the_expiry_stops_before_a_long_result()
+    {
+        Propose(Enqueue(1), Pull(1));
+        _real.Advance(Second);
+        Propose(EnqueueLong(2), Pull(2), Enqueue(3), Pull(3));
+        _real.Advance(2 * Day);
+
+        Assert.Equal([2, 3], Expire(_leader, protocol: LogProtocol.LongResults - 1));
+        Assert.False(HasLoggedNewCommand());
+        Assert.Equal([2], Expire(_leader));
+    }
+
+    [Fact]
+    public void Short_jobs_expire_behind_more_long_ones_than_a_command_visits()
+    {
+        const int Last = (3 * Limits.MaxJobsPerCommand) + 1;
+        Propose([.. Enumerable.Range(1, Last - 1).SelectMany(id => (Command[])[EnqueueLong(id), Pull(id)])]);
+        Propose(Enqueue(Last), Pull(Last));
+        _real.Advance(2 * Day);
+
+        Assert.Equal(Enumerable.Range(1, Last - 1), Expire(_leader));
+    }
+
+    [Fact]
+    public void A_queue_evicts_long_results_last_and_only_for_a_job_that_needs_the_room()
+    {
+        Propose(EnqueueLong(1), Pull(1), Enqueue(2), Pull(2));
+        _real.Advance(TimeSpan.FromHours(1));
+        Propose(Enqueue(3, iterations: 9), new Command { Cancel = Number(3) });
+        var eviction = new EarlyEviction(_leader.Clock);
+        List<int> order = [];
+
+        while (eviction.FindAny(_leader.Tables, bytes: 1, LogProtocol.Current) is { } command)
+        {
+            Assert.Equal(order.Contains(3), command.Expire is not null);
+            Assert.Equal(command.ExpireShort is null, eviction.FindOld(_leader.Tables, bytes: 1, LogProtocol.Current) is null);
+            Propose(command);
+            order.AddRange(Enumerable.Range(1, 3).Except(order).Except(ListIds(_leader)).ToArray());
+        }
+
+        Assert.Equal([2, 3, 1], order);
+    }
+
+    [Theory]
+    [InlineData(false, true, null, true)]
+    [InlineData(true, false, null, true)]
+    [InlineData(true, true, null, false)]
+    [InlineData(false, false, "1d", false)]
+    public void Long_results_expire_only_if_all_voters_or_the_cluster_have_a_retention(
+        bool hasOwnFlag, bool hasOtherFlag, string? stored, bool areKept)
+    {
+        var settings = new EffectiveSettings(new NodeOptions { DataDirectory = "", KeepsLongJobs = !hasOwnFlag });
+        settings.Store(stored is null ? [] : [new SettingValue { Flag = "retention", Text = stored }]);
+        var longer = new SettingValue { Flag = "retention", Text = "2d" };
+
+        settings.Resolve([new NodeSettings { Values = { longer }, ExpiresLongJobs = hasOtherFlag }]);
+
+        Assert.Equal(areKept, settings.Resolved!.KeepsLongJobs);
+    }
+
     [Theory]
     [InlineData(0, new[] { 1, 2 })]
     [InlineData(1_001, new[] { 1, 2 })]
@@ -98,6 +175,7 @@ public sealed class RetentionSweeperTests
             cluster.Get<AdmissionControl>(0),
             cluster.Get<EvictionNotices>(0),
             settings,
+            cluster.Get<VoterSet>(0),
             cluster.Get<EntryClock>(0),
             _real);
         _ = sweeper.RunAsync(end.Token);
@@ -114,19 +192,29 @@ public sealed class RetentionSweeperTests
     private static Command Enqueue(int id, ulong iterations = 1) =>
         new() { Enqueue = new Job { Id = Number(id), Digest = Digest(0), Iterations = iterations } };
 
-    private static Command Pull(int key) => new() { Pull = new Pull { Key = Number(key), Top = 1 } };
+    private static Command EnqueueLong(int id) =>
+        new() { EnqueueWithHash = new Job(Enqueue(id, iterations: 1_000_000_000).Enqueue) { Result = Digest(1) } };
+
+    private static Command Pull(int key, uint top = 1) => new() { Pull = new Pull { Key = Number(key), Top = top } };
+
+    private bool HasLoggedNewCommand() => _log.Exists(entry => entry.Commands.Any(command => command.ExpireShort is not null));
 
     /// <returns>The IDs of the remaining jobs.</returns>
-    private static int[] Expire(SimulatedVoter leader, TimeSpan unpulled = default)
+    private static int[] Expire(
+        SimulatedVoter leader, TimeSpan unpulled = default, bool isRetentionSet = false, uint protocol = LogProtocol.Current)
     {
-        var options = new NodeOptions { DataDirectory = "", Retention = Day, RetentionUnpulled = unpulled };
-        while (RetentionSweeper.FindExpiry(leader.Tables, options, leader.Clock) is { } eviction)
+        var options = new NodeOptions { DataDirectory = "", RetentionUnpulled = unpulled, KeepsLongJobs = !isRetentionSet };
+        var longResults = new LongResults();
+        while (RetentionSweeper.FindExpiry(leader.Tables, options, leader.Clock, longResults, protocol) is { } eviction)
         {
             leader.Propose(eviction);
         }
 
-        return [.. QueueFixture.ListAll(leader.Tables).Select(job => (int)job.Id).Order()];
+        return ListIds(leader);
     }
+
+    private static int[] ListIds(SimulatedVoter leader) =>
+        [.. QueueFixture.ListAll(leader.Tables).Select(job => (int)job.Id).Order()];
 
     private void Propose(params Command[] commands) => Array.ForEach(commands, command => _leader.Propose(command));
 }

@@ -135,14 +135,14 @@ public sealed class AccessCluster : IAsyncLifetime
         NodeOptions options = Cluster.Nodes.OptionsOf(node);
         string root = entrance switch
         {
-            Entrance.ApiHttp1 or Entrance.ApiHttp2 => $"https://{options.Listen}",
+            Entrance.Api or Entrance.ApiHttp2 => $"https://{options.Listen}",
             Entrance.Forwarded => $"https://{options.ClusterListen}{LeaderProxy.Prefix}",
             _ => $"https://{options.ClusterListen}",
         };
         var uri = new Uri(root + target, new UriCreationOptions { DangerousDisablePathAndQueryCanonicalization = true });
         var request = new HttpRequestMessage(new HttpMethod(method), uri)
         {
-            Version = entrance is Entrance.ApiHttp1 or Entrance.ClusterHttp1 ? HttpVersion.Version11 : HttpVersion.Version20,
+            Version = entrance is Entrance.Api or Entrance.ClusterHttp1 ? HttpVersion.Version11 : HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
             Headers = { { "Accept", "application/json" } },
         };

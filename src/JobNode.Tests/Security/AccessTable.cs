@@ -28,7 +28,7 @@ internal static class AccessTable
         (["enqueue", "admin"], [], ["compute-only", "voter"], """
             PUT /enqueue, POST /enqueue, POST /jobs, DELETE /jobs/{id}, DELETE /batches/{name}
             POST /jobs/cancel, POST /jobs/pause, POST /jobs/resume, POST /jobs/priority
-            POST /senders, PUT /senders, DELETE /senders
+            POST /senders, PUT /senders, DELETE /senders, DELETE /secret-jobs
             """),
         (["pull", "admin"], [], ["compute-only", "voter"], "POST /pullCompleted, POST /ack, POST /nack"),
         (["admin"], [], ["voter"], """
@@ -54,7 +54,7 @@ internal static class AccessTable
         (string[] api, string[] cluster, string[] forwarded, _) = Rows.Single(row => Split(row.Endpoints).Contains(endpoint));
         string[] allowed = entrance switch
         {
-            Entrance.ApiHttp1 or Entrance.ApiHttp2 => api,
+            Entrance.Api => api,
             Entrance.Cluster => cluster,
             Entrance.Forwarded => forwarded,
             _ => [],
@@ -67,7 +67,7 @@ internal static class AccessTable
 
 internal enum Entrance
 {
-    ApiHttp1,
+    Api,
     ApiHttp2,
     ClusterHttp1,
     Cluster,

@@ -76,7 +76,7 @@ public sealed partial class AccessTests(AccessCluster cluster) : IClassFixture<A
             string endpoint = Pick(endpoints);
             bool isAtApi = random.Next(4) > 0;
             string caller = Pick(isAtApi ? AccessTable.Clients : AccessTable.Nodes);
-            Entrance entrance = isAtApi ? Pick([Entrance.ApiHttp1, Entrance.ApiHttp2]) : Entrance.Cluster;
+            Entrance entrance = isAtApi ? Entrance.Api : Entrance.Cluster;
             (string method, string path, string query) = RequestFor(endpoint);
             string target = Pick(Spellings)(path, RequestFor(Pick(endpoints)).Path, random) + query;
 

@@ -153,7 +153,7 @@ public sealed class CertificateTests : IDisposable
         (string Form, byte[] Certificate, byte[] Key)[] forms =
         [
             ("Windows line ends", Encoding.UTF8.GetBytes($"\uFEFF{pem.ReplaceLineEndings("\r\n")}"), Encoding.UTF8.GetBytes(key)),
-            ("UTF-16", Encoding.Unicode.GetBytes(pem), Encoding.Unicode.GetBytes($"\uFEFF{key}")),
+            ("UTF-16", Encoding.Unicode.GetBytes($"\uFEFF{pem}"), Encoding.Unicode.GetBytes($"\uFEFF{key}")),
             ("text around it", Encoding.UTF8.GetBytes($"Bag Attributes\n  name: a\n{pem}\nthe end"), Encoding.UTF8.GetBytes(key)),
             ("JSON", Encoding.UTF8.GetBytes(pem.Replace("\n", "\\n")), Encoding.UTF8.GetBytes(key.Replace("\n", "\\n"))),
             ("CA first", Encoding.UTF8.GetBytes($"{parts[1]}-----END CERTIFICATE-----\n{parts[0]}-----END CERTIFICATE-----"),

@@ -327,14 +327,33 @@ public sealed class TokenTests : IDisposable
     [InlineData("Authorization: Bearer the-token-of-the-shop enqueue,pull the shop")]
     public void Tokens_are_read_however_they_were_saved(string text)
     {
-        foreach (Encoding encoding in new[] { Encoding.UTF8, Encoding.Unicode, Encoding.BigEndianUnicode })
+        foreach (Encoding encoding in new[] { new UTF8Encoding(), Encoding.UTF8, Encoding.Unicode, Encoding.BigEndianUnicode })
         {
-            File.WriteAllBytes(_file, encoding.GetBytes(text));
+            File.WriteAllText(_file, text, encoding);
             TokenFile.Token token = new TokenFile(_file, hasScopes: true).Find("the-token-of-the-shop")!;
             Assert.Equal(["enqueue", "pull"], token.Scopes);
             Assert.Equal("the shop", token.Name);
             Assert.Equal("the-token-of-the-shop", new TokenFile(_file, hasScopes: false).First);
         }
+    }
+
+    [Theory]
+    [InlineData("latin1", "the-token-of-the-shop pull café", true)]
+    [InlineData("latin1", "the-token-of-the-shop\u00a0", false)]
+    [InlineData("utf-16", "the-token-of-the-shop pull", true)]
+    public void A_token_file_that_would_be_misread_must_be_saved_as_UTF8(string encoding, string text, bool hasScopes)
+    {
+        File.WriteAllBytes(_file, Encoding.GetEncoding(encoding).GetBytes(text));
+        string message = Assert.ThrowsAny<IOException>(() => new TokenFile(_file, hasScopes)).Message;
+        Assert.Matches("line 1.* save (it|the file) as UTF-8", message);
+        Assert.DoesNotContain("the-token", message);
+    }
+
+    [Fact]
+    public void A_comment_in_a_code_page_leaves_the_names_as_they_are()
+    {
+        File.WriteAllBytes(_file, [.. Encoding.Latin1.GetBytes("# für alle\n"), .. "the-token-of-the-shop pull café"u8]);
+        Assert.Equal("café", new TokenFile(_file, hasScopes: true).Find("the-token-of-the-shop")!.Name);
     }
 
     [Theory]

@@ -15,14 +15,15 @@ public sealed class ClusterSettingTests
         "Isa", "LogJson", "ClusterTls", "ApiTls", "ApiAlsoPlain", "JoinTokenFile", "ApiTokenFile", "AllowedHosts", "Insecure",
         "MaxConnections", "MaxMemoryBytes", "MinFreeDiskBytes", "IdleTimeout", "MaxResponseBufferBytes", "EntriesPerSnapshot",
         "JournalSegmentBytes", "OwnsProcess", "PreferredHost", "IsEnrolled", "GivenSettings", "StateFolders", "AllowanceBytes",
-        "StreamWindowBytes",
     ];
 
     [Fact]
     public void Every_option_either_describes_one_machine_or_changes_exactly_one_setting()
     {
+        // KeepsLongJobs has no flag: it says that no retention was given.
+        string[] others = [.. OfOneMachine, nameof(NodeOptions.KeepsLongJobs)];
         PropertyInfo[] shared =
-            [.. typeof(NodeOptions).GetProperties().Where(option => option.CanWrite && !OfOneMachine.Contains(option.Name))];
+            [.. typeof(NodeOptions).GetProperties().Where(option => option.CanWrite && !others.Contains(option.Name))];
         Assert.Equal(ClusterSetting.All.Count, shared.Length);
         Assert.All(shared, option =>
         {

@@ -21,7 +21,16 @@ public sealed class OneNode : IAsyncLifetime
 
     internal const long MaxBodyBytes = 200 << 20;
 
-    internal ClusterUnderTest Cluster { get; } = new(1, adapt: (options, _) => options with { MaxBodyBytes = MaxBodyBytes });
+    public OneNode()
+        : this(threads: 0)
+    {
+    }
+
+    /// <summary>For a test that needs the node to compute.</summary>
+    internal OneNode(int threads) =>
+        Cluster = new(1, adapt: (options, _) => options with { MaxBodyBytes = MaxBodyBytes, Threads = threads });
+
+    internal ClusterUnderTest Cluster { get; }
 
     internal HttpClient Http { get; private set; } = null!;
 

@@ -90,16 +90,15 @@ internal static class ApiDescription
     public static void Configure(OpenApiOptions options)
     {
         options.OpenApiVersion = Version;
-        options.AddOperationTransformer((operation, context, _) =>
-        {
-            TransformOperation(operation, context);
-            return Task.CompletedTask;
-        });
+        options.AddOperationTransformer(TransformOperationAsync);
         GeneratedClients.KeepCompatible(options);
         options.AddDocumentTransformer((document, _, _) =>
         {
             document.Info.Title = "jobnode";
             document.Info.Version = BuildInfo.Version;
+
+            // Relative to the document, because a node does not know the scheme, host and path prefix of a proxy before it.
+            document.Servers = [new OpenApiServer { Url = "." }];
             document.Components ??= new OpenApiComponents();
             DescribeTags(document);
             ShareProblemResponse(document);
@@ -147,7 +146,8 @@ internal static class ApiDescription
         }
     }
 
-    private static void TransformOperation(OpenApiOperation operation, OpenApiOperationTransformerContext context)
+    private static async Task TransformOperationAsync(
+        OpenApiOperation operation, OpenApiOperationTransformerContext context, CancellationToken token)
     {
         string? path = context.Description.RelativePath;
         string? method = context.Description.HttpMethod;
@@ -161,13 +161,14 @@ internal static class ApiDescription
             }
 
             operation.Parameters = ParametersIn(Places.Query);
+
+            // Given a choice of bodies, some generators send the form's object as text or JSON.
             operation.RequestBody = new OpenApiRequestBody
             {
-                Description = "The data to hash, as the raw body or as a file in a form.",
+                Description = "The data to hash, as a file in a form. A raw body of type application/octet-stream works too.",
                 Required = true,
                 Content = new Dictionary<string, OpenApiMediaType>
                 {
-                    ["application/octet-stream"] = new() { Schema = binary },
                     ["multipart/form-data"] = new()
                     {
                         Schema = new OpenApiSchema
@@ -191,8 +192,18 @@ internal static class ApiDescription
         {
             operation.RequestBody!.Content!.Remove(AnyMediaType);
         }
+        else if (path == "batches")
+        {
+            OpenApiMediaType list = operation.Responses!["200"].Content!["application/json"];
+            OpenApiSchema page = await context.GetOrCreateSchemaAsync(typeof(BatchPage), cancellationToken: token);
+            page.Properties!["batches"] = list.Schema!;
+            context.Document!.AddComponent<IOpenApiSchema>(nameof(BatchPage), page);
+            AddAlternative(list, new OpenApiSchemaReference(nameof(BatchPage), context.Document));
+        }
         else if (path == "jobs" && method == "POST")
         {
+            OpenApiMediaType line = operation.Responses!["200"].Content!["application/x-ndjson"];
+            AddAlternative(line, new OpenApiSchemaReference(nameof(ProblemView), context.Document));
             context.Document!.AddComponent<IOpenApiSchema>(LineSchemaId, LineSchema());
             operation.Parameters = ParametersIn(Places.BulkQuery);
             operation.RequestBody = new OpenApiRequestBody
@@ -219,6 +230,10 @@ internal static class ApiDescription
             }
         }
     }
+
+    /// <summary>The usual schema comes first, because NSwag takes only that.</summary>
+    private static void AddAlternative(OpenApiMediaType response, IOpenApiSchema alternative) =>
+        response.Schema = new OpenApiSchema { OneOf = [response.Schema!, alternative] };
 
     /// <summary>
     /// Returns a parameter's type and description, or null if it has none. A parameter named like a job field, such as "batch",

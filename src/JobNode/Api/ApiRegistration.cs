@@ -59,6 +59,7 @@ internal static class ApiRegistration
             .AddSingleton(provider =>
                 new MessageLanes(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
             .AddSingleton(MemoryAllowance.Of(options))
+            .AddKeyedSingleton(BulkResponseWriter.Budget, new MemoryAllowance(MemoryAllowance.Of(options).Capacity / 2))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
             .AddSingleton<ConfigGate>()
@@ -111,6 +112,7 @@ internal static class ApiRegistration
         jobs.MapResults();
         jobs.MapBatchResults();
         BulkEnqueueEndpoint.Map(jobs);
+        jobs.MapSecretJobs();
         jobs.MapSenders();
         jobs.MapOldRuns();
         RouteGroupBuilder cluster = api.MapGroup("");

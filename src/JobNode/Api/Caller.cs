@@ -51,8 +51,8 @@ internal sealed record Caller(string Name, IPAddress Address)
         };
     }
 
-    /// <summary>Returns a job, or null if it does not exist or is hidden from the caller.</summary>
-    public JobRecord? Find(JobTables tables, JobId id)
+    /// <summary>Returns a job, or null if it does not exist or is hidden from the caller. A key reveals its own jobs.</summary>
+    public JobRecord? Find(JobTables tables, JobId id, SecretKey? key = null)
     {
         if (tables.Jobs.Find(id) is not { } job)
         {
@@ -60,7 +60,7 @@ internal sealed record Caller(string Name, IPAddress Address)
         }
 
         bool isHidden = IsConfined && tables.Clients.NameOf(job.ClientNumber) != Name;
-        return isHidden ? null : job;
+        return isHidden && key?.Opens(tables, job) != true ? null : job;
     }
 
     /// <summary>Adds the caller to a cancellation or an acknowledgement.</summary>

@@ -29,6 +29,7 @@ namespace JobNode.Api;
 /// member; null if there are none.</param>
 /// <param name="AbsentPeerProblem">Why one of those is absent, such as a name that does not resolve; null if unknown.</param>
 /// <param name="StoppedPartner">The cluster address of the other of two voters, while it is shut down; otherwise null.</param>
+/// <param name="Quarantines">The quarantines that are not released, also of nodes that have left; null if there are none.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,
@@ -50,7 +51,8 @@ internal sealed record ClusterStatus(
     string? LastQuarantineAt = null,
     IReadOnlyList<string>? AbsentPeers = null,
     string? AbsentPeerProblem = null,
-    string? StoppedPartner = null)
+    string? StoppedPartner = null,
+    IReadOnlyList<QuarantineView>? Quarantines = null)
 {
     /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);
@@ -58,7 +60,16 @@ internal sealed record ClusterStatus(
     /// <summary>Returns what messages call the responding node. Without a leader, the last report may not have it.</summary>
     public string NameOfSelf() =>
         Nodes.FirstOrDefault(node => node.Id == Node.Id)?.Name ?? NodeName.Of(Node.ApiAddress, Node.Address);
+
+    /// <summary>Returns the quarantines that have outlived their nodes.</summary>
+    public IEnumerable<QuarantineView> ListDepartedInQuarantine() =>
+        (Quarantines ?? []).ExceptBy(Nodes.Select(node => node.Id), quarantine => quarantine.Node);
 }
+
+/// <summary>The quarantine of a node that has computed wrong results.</summary>
+/// <param name="Node">The node's ID.</param>
+/// <param name="Since">When it began: ISO 8601, UTC, milliseconds.</param>
+internal sealed record QuarantineView(string Node, string Since);
 
 /// <summary>A setting that concerns the whole cluster, and has different values on its nodes.</summary>
 /// <param name="Setting">Its flag, without the dashes.</param>

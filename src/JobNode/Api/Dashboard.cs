@@ -38,7 +38,7 @@ internal static partial class Dashboard
     {
         var script = new StringBuilder("\n");
         AddModule("page", [], script);
-        string style = ReadResource("page.css");
+        string style = LayoutRegex().Replace(ReadResource("page.css"), "");
         string functions = string.Concat(HashFunction.All.Select(function =>
             $"<option value={function.Name}{(function == HashSetting.Default ? " selected" : "")}>{function.Title}</option>"));
         string page = ReadResource("page.html")
@@ -52,7 +52,7 @@ internal static partial class Dashboard
     /// <summary>Appends a module after its imports, wrapped in an IIFE that returns its exports.</summary>
     private static void AddModule(string name, HashSet<string> visited, StringBuilder script)
     {
-        string text = CommentLinesRegex().Replace(ReadResource($"{name}.js"), "");
+        string text = LayoutRegex().Replace(ReadResource($"{name}.js"), "");
         foreach (Match import in ImportRegex().Matches(text))
         {
             if (visited.Add(import.Groups["module"].Value))
@@ -79,10 +79,15 @@ internal static partial class Dashboard
         return reader.ReadToEnd();
     }
 
-    /// <summary>Comments that have their lines to themselves. They would be a fifth of the compressed page.</summary>
+    /// <summary>
+    /// Indentation, and comments that have their lines to themselves. They would be a fifth of the compressed page. So no string
+    /// may span lines.
+    /// </summary>
     [GeneratedRegex(
-        @"^ *(//.*|/\*([^*]|\*(?!/))*\*/)\n", RegexOptions.ExplicitCapture | RegexOptions.Multiline, InputParser.RegexTimeoutMs)]
-    private static partial Regex CommentLinesRegex();
+        @"^ *(//.*|/\*([^*]|\*(?!/))*\*/)\n|^ +",
+        RegexOptions.ExplicitCapture | RegexOptions.Multiline,
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex LayoutRegex();
 
     [GeneratedRegex(
         """^import (?:(?<names>\{[^}]+\}) from )?"\./(?<module>\w+)\.js";$""",

@@ -27,6 +27,7 @@ internal static class HttpContextExtensions
         http.RequestAborted.ThrowIfCancellationRequested();
         if (http.Features.Get<IConnectionSocketFeature>()?.Socket is { } socket && Tcp.IsClosedByPeer(socket))
         {
+            http.RequestAborted = new CancellationToken(canceled: true);
             throw new OperationCanceledException(http.RequestAborted);
         }
     }

@@ -36,6 +36,7 @@ internal sealed class JsonResponse(object value) : IResult
             RequestMemory.Find(httpContext)?.Settle(json.WrittenCount);
             httpContext.Response.ContentType = "application/json";
             httpContext.Response.ContentLength = json.WrittenCount;
+            _ = httpContext.Response.BodyWriter.GetSpan(1); // Unasked, a reset stream offers no space, and Write would throw.
             httpContext.Response.BodyWriter.Write(json.WrittenMemory.Span);
         }
         finally
@@ -43,6 +44,6 @@ internal sealed class JsonResponse(object value) : IResult
             json.Clear();
         }
 
-        return httpContext.Response.Body.FlushAsync(httpContext.RequestAborted);
+        return httpContext.DisconnectIfStalledAsync(httpContext.Response.Body.FlushAsync(httpContext.RequestAborted));
     }
 }

@@ -22,9 +22,8 @@ internal enum JobAction
 }
 
 /// <summary>
-/// Decides whose jobs a request is about. The request first gets the filter that it asks for (<see cref="OwnerFilter"/>), which
-/// <see cref="Authorize"/> then narrows or refuses. The table in docs/security-reference.md is the specification, and a test
-/// runs it.
+/// Decides whose jobs a request is about. The request first gets the filter that it asks for, which <see cref="Authorize"/> then
+/// narrows or refuses. The table in docs/security-reference.md is the specification, and a test runs it.
 /// </summary>
 /// <remarks>
 /// Clients ask for their own jobs in a header, because nodes ignore an unknown header but reject an unknown parameter.
@@ -86,10 +85,10 @@ internal static class Ownership
         return restrictedTo is null ? asked : new Owner { Name = restrictedTo };
     }
 
-    /// <summary>Returns the client that a selection asks for, or null for all. The result is not authorized yet.</summary>
-    public static string? Filter(HttpContext http, ReplicatedJobs jobs, Selection selection, bool ignorePreference = false)
+    /// <summary>Returns the client that a read asks for, or null for all. The result is not authorized yet.</summary>
+    public static string? Filter(HttpContext http, ReplicatedJobs jobs, Selection selection)
     {
-        Owner? asked = Parse(http, selection.Client, ignorePreference || selection.ParseIds() is not null);
+        Owner? asked = Parse(http, selection.Client, ignorePreference: selection.ParseIds() is not null);
         UInt128[] batches = selection.ParseBatch() ?? [0];
         if (asked is null)
         {
@@ -97,21 +96,29 @@ internal static class Ownership
         }
 
         string? client = jobs.Read(tables => OwnerFilter.Resolve(asked, batches, tables.Batches, tables.Senders));
-
-        // Tell the client that its preference for its own jobs has narrowed the request. Omit the header for a confined caller,
-        // because it implies that the request could be widened to all clients.
-        if (client is not null && asked.IsPreference && !Caller.Of(http).IsConfined)
-        {
-            http.Response.Headers[ApiHeaders.PreferenceApplied] = ApiHeaders.OwnJobs;
-        }
-
-        return client;
+        return client is null ? null : Apply(http, asked);
     }
+
+    /// <summary>Like <see cref="Filter"/>, but for a change, whose preference holds even if the caller has no jobs.</summary>
+    public static string? OfChange(HttpContext http, Selection selection, bool ignorePreference) =>
+        Parse(http, selection.Client, ignorePreference || selection.Id is not null) is { } asked ? Apply(http, asked) : null;
 
     public static bool PrefersOwnJobs(HttpRequest request) => Prefers(request, ApiHeaders.OwnJobs);
 
     public static bool Prefers(HttpRequest request, string preference) =>
         request.Headers.GetCommaSeparatedValues(ApiHeaders.Prefer).Contains(preference, StringComparer.OrdinalIgnoreCase);
+
+    private static string Apply(HttpContext http, Owner owner)
+    {
+        // Tell the client that its preference for its own jobs has narrowed the request. Omit the header for a confined caller,
+        // because it implies that the request could be widened to all clients.
+        if (owner.IsPreference && !Caller.Of(http).IsConfined)
+        {
+            http.Response.Headers[ApiHeaders.PreferenceApplied] = ApiHeaders.OwnJobs;
+        }
+
+        return owner.Name;
+    }
 
     private static Owner? Parse(HttpContext http, string? client, bool ignorePreference)
     {

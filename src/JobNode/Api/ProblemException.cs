@@ -1,5 +1,4 @@
 using System.IO.Pipelines;
-using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Runtime;
@@ -21,11 +20,11 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
         try
         {
             await next(http);
-            RequestMemory.Find(http)?.Release();
+            http.ReleaseMemory();
         }
         catch (Exception error)
         {
-            RequestMemory.Find(http)?.Release();
+            http.ReleaseMemory();
             Problem? problem = ToProblem(error, http);
             bool isAborted = http.RequestAborted.IsCancellationRequested || error is OperationCanceledException;
             if (problem is null && !isAborted)
@@ -78,20 +77,7 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
         ProblemException rejected => rejected.Problem,
         NoQuorumException { MayHaveCommitted: true } => Problems.OutcomeUnknown(),
         NoQuorumException => NoQuorum(http),
-
-        // This derives from IOException, but is not the client's fault.
         LogFailedException => Problems.OutcomeUnknown(),
-        _ when http.RequestAborted.IsCancellationRequested => null,
-        InvalidDataException or InvalidOperationException when http.Request.Headers.ContentEncoding is { Count: > 0 } encoding =>
-            Problems.RequestMalformed(
-                $"The body cannot be decoded ({error.Message.TrimEnd('.')}). Its Content-Encoding is {encoding}: compress it "
-                + "that way, or omit the header."),
-        BadHttpRequestException or IOException => Problems.BodyTruncated(
-            $"The body ended early, so nothing was enqueued ({error.Message.TrimEnd('.')}). Send it again, "
-            + $"{Problems.EnqueueExample}."),
-        InvalidDataException => Problems.MultipartMalformed(
-            $"The form cannot be parsed ({error.Message.TrimEnd('.')}). Let your HTTP client build it, "
-            + $"{Problems.EnqueueExample}."),
         _ => null,
     };
 

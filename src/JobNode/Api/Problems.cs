@@ -165,6 +165,8 @@ internal static class Problems
 
     public static Problem RunIncomplete(string detail) => new("run-incomplete", 409, "Run incomplete", detail);
 
+    public static Problem JobsOfOthers(string detail) => new("jobs-of-others", 409, "Jobs of other clients", detail);
+
     public static Problem DryRunExpired() => new("dry-run-expired", 409, "Dry run expired",
         "The leader no longer knows this dry run, because it is over ten minutes old, many newer ones have replaced it, or the "
         + "leader has changed: repeat it.");

@@ -9,6 +9,8 @@ namespace JobNode.Cli;
 /// <remarks>A flag is an object that the action reads, so a wrong name or type does not compile.</remarks>
 internal sealed class Verb(string name, string description, params string[] examples) : Command(name, description)
 {
+    private Option<bool>? _discard;
+
     public IReadOnlyList<string> Examples { get; } = examples;
 
     /// <summary>The headings under which the help lists the flags of a command that has many.</summary>
@@ -60,7 +62,10 @@ internal sealed class Verb(string name, string description, params string[] exam
         return flag;
     }
 
-    public bool HasVariable(Option flag) => flag != OptIn && flag != Output;
+    /// <summary>Adds a switch that discards work, so that no variable sets it.</summary>
+    public Option<bool> DefineDiscard(Option<bool> flag) => _discard = Define(flag);
+
+    public bool HasVariable(Option flag) => flag != OptIn && flag != Output && flag != _discard;
 
     /// <summary>Whether a flag that the command line lacks is taken from its variable.</summary>
     public bool ReadsVariable(Option flag, ParseResult parsed)

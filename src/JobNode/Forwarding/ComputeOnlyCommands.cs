@@ -30,6 +30,7 @@ internal static class ComputeOnlyCommands
     public const int MaxClientLength = 1_024;
 
     private const int MaxQuarantineBytes = 4_096;
+    private const int MaxNodeIdLength = 16;
     private const int KeyBytes = 16;
 
     /// <summary>Whether the leader may log a command from a compute-only node.</summary>
@@ -48,7 +49,8 @@ internal static class ComputeOnlyCommands
 
     private static bool IsValid(Command command) => command.KindCase switch
     {
-        Kind.Enqueue or Kind.EnqueueWithProof or Kind.EnqueueWithHash or Kind.EnqueueFile => IsValid(command.NewJob!),
+        Kind.Enqueue or Kind.EnqueueWithProof => IsValid(command.NewJob!) && !command.NewJob!.IsSecret,
+        Kind.EnqueueWithHash or Kind.EnqueueFile => IsValid(command.NewJob!),
         Kind.EnqueueFiles => IsValid(command.EnqueueFiles),
         Kind.Cancel => IsKeyOrEmpty(command.Cancel),
         Kind.Pull => IsValid(command.Pull),
@@ -56,7 +58,7 @@ internal static class ComputeOnlyCommands
         Kind.Acknowledgement => IsValid(command.Acknowledgement),
         Kind.Nack => IsValid(command.Nack),
         Kind.NackAhead => IsValid(command.NackAhead),
-        Kind.Quarantine => command.Quarantine.CalculateSize() <= MaxQuarantineBytes,
+        Kind.Quarantine => IsValid(command.Quarantine),
         Kind.Release => command.Release == Probe,
         _ => false,
     };
@@ -83,6 +85,11 @@ internal static class ComputeOnlyCommands
         && IsClient(pull.Client?.Name);
 
     private static bool IsValid(Acknowledgement ack) => IsKey(ack.Key) && AreJobs(ack.Jobs) && IsClient(ack.Client?.Name);
+
+    /// <summary>The ID appears in a suggested command, and must fit into the path that releases it.</summary>
+    private static bool IsValid(Quarantine quarantine) => quarantine.CalculateSize() <= MaxQuarantineBytes
+        && quarantine.Node.Length is > 0 and <= MaxNodeIdLength
+        && quarantine.Node.All(char.IsAsciiLetterOrDigit);
 
     private static bool IsValid(Nack nack) => IsKey(nack.Key) && AreJobs(nack.Jobs) && nack.DelayMs <= Limits.MaxLeaseMs;
 

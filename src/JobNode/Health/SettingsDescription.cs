@@ -17,7 +17,8 @@ internal sealed class SettingsDescription(NodeOptions options, EffectiveSettings
 
     public void AddTo(Member member)
     {
-        member.Settings = new NodeSettings { Values = { _flags, credentials.Values } }.ToByteString();
+        var given = new NodeSettings { Values = { _flags, credentials.Values }, ExpiresLongJobs = !options.KeepsLongJobs };
+        member.Settings = given.ToByteString();
         member.OverruledFlags.Add(settings.Overruled.Select(setting => setting.Flag));
     }
 }

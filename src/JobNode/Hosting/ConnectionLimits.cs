@@ -9,21 +9,40 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 namespace JobNode.Hosting;
 
 /// <summary>
-/// Keeps one client from exhausting a port's connections: each address may hold a quarter of them. A connection over the limit is
-/// still accepted for a few seconds, to serve a health check or an actionable error.
+/// Limits a port's connections, and the share that one address may hold. A connection over a limit is still accepted for a few
+/// seconds, to serve a health check or an actionable error.
 /// </summary>
-internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<ConnectionLimits> logger)
+internal sealed class ConnectionLimits(int max, TimeProvider time, ILogger<ConnectionLimits> logger)
 {
+    /// <summary>The heap per API connection at which a half-full queue and a crowd of uploads fit together, even over TLS.
+    /// </summary>
+    private const int HeapBytesPerConnection = 384 << 10;
+
     private const int MaxOverflow = 64;
     private static readonly TimeSpan OverflowLifetime = TimeSpan.FromSeconds(5);
     private static readonly object OverflowKey = new();
 
-    private readonly int _max = max ?? (int)Math.Min(4096, ResourceLimits.OpenFiles / 3);
     private readonly RejectionLog _rejections = new(logger, time);
     private readonly Lock _lock = new();
     private readonly Dictionary<IPAddress, int> _byAddress = [];
     private readonly List<ConnectionContext> _overflow = [];
     private int _count;
+
+    /// <summary>The cluster port's limit, and the highest default of the API port.</summary>
+    public static int Ceiling => (int)Math.Min(4096, ResourceLimits.OpenFiles / 3);
+
+    /// <summary>
+    /// The default of <c>--max-connections</c>. A small node gets up to twice as many, so that from a container of 512 MiB on,
+    /// it has 2,048, and one address has 1,024.
+    /// </summary>
+    public static int DefaultFor(long heapBytes)
+    {
+        long affordable = heapBytes / HeapBytesPerConnection;
+        return (int)Math.Min(Math.Max(affordable, Math.Min(2048, 2 * affordable)), Ceiling);
+    }
+
+    /// <summary>A quarter, but up to half where that is needed for the 1,024 that clients count on.</summary>
+    public static int PerAddress(int max) => Math.Max(max / 4, Math.Min(1024, max / 2));
 
     public void UseOn(ListenOptions port) => port.Use(next => connection => ServeAsync(connection, next));
 
@@ -70,8 +89,8 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
     {
         using Lock.Scope scope = _lock.EnterScope();
         int fromAddress = _byAddress.GetValueOrDefault(address);
-        bool isAddressFull = fromAddress >= _max / 4;
-        if (_count < _max && !isAddressFull)
+        bool isAddressFull = fromAddress >= PerAddress(max);
+        if (_count < max && !isAddressFull)
         {
             _count++;
             _byAddress[address] = fromAddress + 1;
@@ -79,7 +98,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
         }
 
         string reason = isAddressFull
-            ? $"it has {fromAddress} connections, a quarter of this port's limit"
+            ? $"it has {fromAddress} connections, the most that one address may have"
             : $"this port has reached its limit of {_count} connections";
         _rejections.Write(address, reason);
         if (_overflow.Count == MaxOverflow)

@@ -5,7 +5,6 @@ using JobNode.Api.Proxying;
 using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
-using JobNode.Hosting.Http2;
 using JobNode.Hosting.Telemetry;
 using JobNode.Membership;
 using JobNode.Membership.Config;
@@ -52,16 +51,14 @@ internal static class NodeApp
         var telemetry = new OtlpVariables(Environment.GetEnvironmentVariables());
         builder.Configuration.AddInMemoryCollection(telemetry.Configuration);
         builder.Logging.AddNodeLogging(options, isTerminal: !Console.IsOutputRedirected);
-        var windows = new StreamWindows(options);
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {
             // --max-body is enforced instead.
             kestrel.Limits.MaxRequestBodySize = null;
             kestrel.Limits.RequestHeadersTimeout = options.IdleTimeout;
             RequestLimits.Raise(kestrel.Limits);
-            windows.Configure(kestrel.Limits.Http2);
 
-            // Slow uploads are allowed. Stalled ones are aborted by Uploads.WithIdleTimeout.
+            // Slow uploads are allowed. Stalled ones are aborted by RequestBody.ReceiveAsync.
             kestrel.Limits.MinRequestBodyDataRate = null;
             kestrel.Limits.MinResponseDataRate = new MinDataRate(bytesPerSecond: 240, gracePeriod: options.IdleTimeout);
             kestrel.AddServerHeader = false;
@@ -70,15 +67,17 @@ internal static class NodeApp
             var logger = kestrel.ApplicationServices.GetRequiredService<ILogger<ConnectionLimits>>();
             PortBinding.Listen(kestrel, options.Listen, port =>
             {
-                new ConnectionLimits(options.MaxConnections, time, logger).UseOn(port);
+                // An HTTP/2 connection carries 100 requests, and Kestrel buffers their bodies before any limit of ours applies.
+                port.Protocols = HttpProtocols.Http1;
+                int max = options.MaxConnections ?? ConnectionLimits.DefaultFor(MemoryShares.HeapBytes);
+                new ConnectionLimits(max, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Api);
                 certificates.UseOnApiPort(port);
-                windows.UseOn(port);
             });
             PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {
                 port.Protocols = HttpProtocols.Http2;
-                new ConnectionLimits(max: null, time, logger).UseOn(port);
+                new ConnectionLimits(ConnectionLimits.Ceiling, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Cluster);
                 certificates.UseOnClusterPort(port);
             });
@@ -99,9 +98,8 @@ internal static class NodeApp
             .AddSingleton<EffectiveSettings>()
             .AddSingleton<IHostLifetime, NoopLifetime>()
             .AddSingleton<IMemoryPoolFactory<byte>>(
-                provider => new ReceiveBuffers(ReadAhead.BlockBytes, provider.GetRequiredService<TimeProvider>()))
+                provider => new ReceiveBuffers(ReadAhead.Bytes, provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<IConnectionListenerFactory, ReadAhead>()
-            .AddSingleton(windows)
             .AddRuntime(clock, failureClock ?? clock)
             .AddStorage(directory)
             .AddSecurity()
@@ -128,7 +126,6 @@ internal static class NodeApp
     /// <summary>Routing comes before every check, so that each can go by the endpoint that will serve the request.</summary>
     private static void UseMiddleware(WebApplication app, OwnAddresses self)
     {
-        app.Services.GetRequiredService<StreamWindows>().UseOn(app);
         app.Use(new RefusalSeries().LimitAsync);
         app.Use(LeaderProxy.AcceptForwardedAsync);
         app.Use((http, next) =>

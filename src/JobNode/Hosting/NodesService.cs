@@ -106,7 +106,7 @@ internal sealed class NodesService(
             request.Owner,
             TimeSpan.FromMilliseconds(request.WaitMs),
             linked.Token);
-        return new ResultsReply();
+        return results.CountLocally(request.Pull);
     }
 
     [Allow(Audience.Voter)]

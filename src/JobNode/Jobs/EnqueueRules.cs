@@ -82,7 +82,8 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
             State = JobState.Pending,
             Priority = (int)command.Priority,
             IsGlobalPriority = command.IsGlobalPriority,
-            HasProof = hasProof,
+            HasProof = hasProof && !command.IsSecret,
+            IsSecret = command.IsSecret,
             Function = function,
         };
         if (tables.Jobs.Records.TryFind(job.Id, out int known))
@@ -236,6 +237,12 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
     private Outcome? FindRefusal(Job command, UInt128 batch)
     {
+        // A node up to 0.34 would take a new code for a success.
+        if (!tables.SecretBatches.Admits(batch, command.IsSecret))
+        {
+            return new Outcome { Code = Code.KeyReused, MixesSecretJobs = true };
+        }
+
         ClientAccount? account = tables.Clients.Find(command);
         if (command.ClientJobsMax > 0 && account?.Outstanding >= command.ClientJobsMax)
         {

@@ -8,6 +8,9 @@ namespace JobNode.Jobs;
 /// <param name="Value">The UUID as a big-endian integer, so that IDs sort by time.</param>
 internal readonly record struct JobId(UInt128 Value) : IComparable<JobId>
 {
+    /// <summary>When the ID was generated, in Unix ms, by the clock of the node that received the job.</summary>
+    public long CreatedMs => (long)(Value >> 80);
+
     /// <summary>
     /// Generates an ID. IDs must be unique but not secret, and the OS's CSPRNG would cost more than parsing the request.
     /// Sub-millisecond precision (RFC 9562, section 6.2, method 3) preserves the order of the jobs in a request.

@@ -7,7 +7,7 @@ namespace JobNode.Jobs;
 
 /// <summary>
 /// The order of the jobs: each is in exactly one queue, that of its state. The counts and subqueues of its client and batch
-/// follow every move. Paused jobs and leased results keep their positions, and are tagged as hidden so that scans skip them.
+/// follow every move. Paused jobs, and leased or secret results, keep their positions, but are tagged so that scans skip them.
 /// </summary>
 internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchStore batches, Labels labels)
 {
@@ -73,12 +73,12 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
         }
     }
 
-    public void MarkLeased(int slot, bool isLeased)
+    public void MarkHidden(int slot, bool isHidden)
     {
         ref readonly JobRecord job = ref jobs[slot];
-        Completed.SetState(job.Sequence, isLeased ? SequenceQueue.Hidden : JobState.None);
-        clients[job.ClientNumber].Results.MarkLeased(jobs, slot, BatchOfResult(job), isLeased);
-        labels.MarkLeased(job.Id, isLeased);
+        Completed.SetState(job.Sequence, isHidden ? SequenceQueue.Hidden : JobState.None);
+        clients[job.ClientNumber].Results.MarkHidden(jobs, slot, BatchOfResult(job), isHidden);
+        labels.MarkHidden(job.Id, isHidden);
     }
 
     /// <summary>Restores a job's position from a snapshot. Returns false if its sequence number is invalid.</summary>

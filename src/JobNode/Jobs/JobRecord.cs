@@ -13,7 +13,12 @@ internal readonly record struct JobRecord : ITableItem
     private const byte PausedBit = 0x20;
     private const byte OperatorBit = 0x10;
     private const int FunctionShift = 4;
-    private const int StateMask = (1 << FunctionShift) - 1;
+    private const int FunctionMask = 0xf0;
+    private const int SecretBit = 0x08;
+    private const int StateMask = SecretBit - 1;
+
+    /// <summary>A minute or more of one core. Rules of the log read this, so it must never change.</summary>
+    private const ulong MinLongIterations = 1_000_000_000;
 
     /// <summary>Target spacing of proof points: just under a second of work for one core.</summary>
     private const ulong IterationsPerPoint = 5_000_000;
@@ -48,7 +53,7 @@ internal readonly record struct JobRecord : ITableItem
     /// <summary>The number of the client that enqueued the job (see <see cref="Clients"/>).</summary>
     public ushort ClientNumber { get; init; }
 
-    /// <summary>The state in the low four bits, and the function above it.</summary>
+    /// <summary>The state in the low three bits, then the flag of a secret job, and the function above it.</summary>
     private byte StateByte { get; init; }
 
     /// <summary>The priority in the low four bits, and the flags above it.</summary>
@@ -63,8 +68,18 @@ internal readonly record struct JobRecord : ITableItem
     public HashKind Function
     {
         get => (HashKind)(StateByte >> FunctionShift);
-        init => StateByte = (byte)((StateByte & StateMask) | ((int)value << FunctionShift));
+        init => StateByte = (byte)((StateByte & ~FunctionMask) | ((int)value << FunctionShift));
     }
+
+    /// <summary>See <see cref="SecretBatches"/>.</summary>
+    public bool IsSecret
+    {
+        get => (StateByte & SecretBit) != 0;
+        init => StateByte = (byte)(value ? StateByte | SecretBit : StateByte & ~SecretBit);
+    }
+
+    /// <summary>Whether its result is so costly that, once pulled, it is kept by default, and evicted last.</summary>
+    public bool IsLong => Iterations >= MinLongIterations;
 
     public int Priority
     {
@@ -156,6 +171,7 @@ internal readonly record struct JobRecord : ITableItem
         job.Client = ClientNumber;
         job.IsGlobalPriority = IsGlobalPriority;
         job.HasProof = HasProof;
+        job.IsSecret = IsSecret;
         job.Hash = Function;
         job.IsPaused = IsPaused;
         job.IsPausedByOperator = PauseLevel == PauseLevel.Operator;
@@ -174,10 +190,11 @@ internal readonly record struct KeyRecord(UInt128 Key, UInt128 Fingerprint, UInt
     public UInt128 Hash() =>
         new StateHash(StateHash.ItemKind.IdempotencyKey).Add(Key).Add(Fingerprint).Add(Job).Finish();
 
-    /// <summary>Hashes the request fields that a retry must repeat: body digest, iterations, priority, proof, function.</summary>
+    /// <summary>Hashes what a retry must repeat: body digest, iterations, priority, proof, function and secrecy.</summary>
     public static UInt128 FingerprintOf(in JobRecord job) => new StateHash(StateHash.ItemKind.Fingerprint)
         .AddBytes(job.Digest)
         .Add(job.Iterations)
-        .Add((ulong)(uint)job.Priority | (job.HasProof ? 1UL << 32 : 0) | ((ulong)job.Function << 33))
+        .Add((ulong)(uint)job.Priority | (job.HasProof ? 1UL << 32 : 0) | ((ulong)job.Function << 33)
+            | (job.IsSecret ? 1UL << 40 : 0))
         .Finish();
 }

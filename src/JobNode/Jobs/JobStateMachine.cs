@@ -13,12 +13,12 @@ namespace JobNode.Jobs;
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
-    public const uint Protocol = 17;
+    public const uint Protocol = 18;
 
     private const int CommandsPerPrefetch = 128;
 
     /// <summary>The version that introduced <see cref="Protocol"/>.</summary>
-    public static readonly Version ProtocolVersion = new(0, 30);
+    public static readonly Version ProtocolVersion = new(0, 35);
 
     private static readonly Outcome _success = new();
 
@@ -120,6 +120,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(command.Pause)),
             Command.KindOneofCase.Resume => Result(Tables.Pauses.Remove(command.Resume)),
             Command.KindOneofCase.Expire => Tables.Expire(command.Expire),
+            Command.KindOneofCase.ExpireShort => Tables.ExpireShort(command.ExpireShort),
             Command.KindOneofCase.EvictCancelled => Tables.EvictCancelled(command.EvictCancelled),
             Command.KindOneofCase.Bury => Tables.Bury(command.Bury),
             Command.KindOneofCase.ExpireTombstones => Tables.ExpireTombstones(command.ExpireTombstones),
@@ -337,7 +338,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         return true;
     }
 
-    /// <summary>Cancels a pending job. Idempotent: cancelling it again also returns Ok.</summary>
+    /// <summary>Cancels a pending job. Idempotent: cancelling it again also returns Ok, unless it was secret.</summary>
     private Code Cancel(JobId id, Command request)
     {
         if (!Tables.Jobs.TryFindSlot(id.Value, request, out int slot))
@@ -346,15 +347,21 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         }
 
         JobRecord job = Tables.Jobs[slot];
-        if (job.State != JobState.Pending)
+        if (job.State == JobState.Pending)
         {
-            return job.State == JobState.Cancelled ? Code.Ok : Code.AlreadyFinished;
+            Tables.Queues.Cancellations.Add(Tables.Queues.Cancelled.Next, request.Caller);
+            Tables.Jobs.Transition(slot, job with { State = JobState.Cancelled, FinishedMs = Tables.LastTimeMs });
+            Emit(JobEventKind.Finished, job.Id);
         }
 
-        Tables.Queues.Cancellations.Add(Tables.Queues.Cancelled.Next, request.Caller);
-        Tables.Jobs.Transition(slot, job with { State = JobState.Cancelled, FinishedMs = Tables.LastTimeMs });
-        Emit(JobEventKind.Finished, job.Id);
-        return Code.Ok;
+        // The tombstone has no digest, but tells the job's sender that it has not merely been lost.
+        if (job.IsSecret)
+        {
+            Tables.Jobs.Bury(slot, Tables.LastTimeMs);
+            return Code.Ok;
+        }
+
+        return job.State is JobState.Pending or JobState.Cancelled ? Code.Ok : Code.AlreadyFinished;
     }
 
     private Outcome OnQuarantine(bool isChanged)

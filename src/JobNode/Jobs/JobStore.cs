@@ -10,7 +10,8 @@ namespace JobNode.Jobs;
 /// The job records, with their idempotency keys and proofs. A job changes only through this class, which keeps its queue, its
 /// label and its client in step.
 /// </summary>
-internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clients clients, Labels labels)
+internal sealed class JobStore(
+    Table<JobRecord> records, JobQueues queues, Clients clients, Labels labels, SecretBatches secrets)
 {
     private readonly int[] _jobsByFunction = new int[Enum.GetValues<HashKind>().Length];
 
@@ -84,6 +85,7 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
 
         labels.Add(slot, job, label);
         queues.Append(slot, job);
+        IndexIfSecret(slot);
     }
 
     /// <summary>Stores a job with a new state and moves it to that state's queue.</summary>
@@ -101,6 +103,7 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
         }
 
         Move(slot, job with { PauseLevel = PauseLevel.None });
+        IndexIfSecret(slot);
     }
 
     public void SetProgress(int slot, Digest512 digest, ulong done)
@@ -139,7 +142,13 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
             Keys.Remove(job.KeySlot - 1);
         }
 
+        UInt128 secretBatch = job.IsSecret ? labels.BatchOf(job.Id) : UInt128.Zero;
         labels.Remove(slot, job, isReplaced);
+        if (job.IsSecret)
+        {
+            secrets.Update(secretBatch);
+        }
+
         ByEnqueueTime.Remove(slot);
         records.Remove(slot);
         if (clients.RemoveJob(job.ClientNumber))
@@ -148,13 +157,13 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
         }
     }
 
-    /// <summary>Evicts a cancelled job, and leaves a tombstone if it has an idempotency key.</summary>
-    public void Bury(int slot)
+    /// <summary>Evicts a job that was cancelled at this time, and leaves a tombstone if it has an idempotency key.</summary>
+    public void Bury(int slot, long cancelledMs)
     {
         JobRecord job = records[slot];
         if (job.KeySlot != 0)
         {
-            Tombstones.Add(Keys[job.KeySlot - 1], job.FinishedMs, clients.NameOf(job.ClientNumber));
+            Tombstones.Add(Keys[job.KeySlot - 1], cancelledMs, clients.NameOf(job.ClientNumber));
         }
 
         Evict(slot);
@@ -199,6 +208,22 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     {
         records.BuildIndex();
         Keys.BuildIndex();
+    }
+
+    /// <summary>Records the batch of a secret job, and hides its result from pulls. The job must have its label.</summary>
+    public void IndexIfSecret(int slot)
+    {
+        ref readonly JobRecord job = ref records[slot];
+        if (!job.IsSecret)
+        {
+            return;
+        }
+
+        secrets.Update(labels.BatchOf(job.Id));
+        if (job.State == JobState.Completed)
+        {
+            queues.MarkHidden(slot, isHidden: true);
+        }
     }
 
     public void CheckCounts() => Invariant.That(

@@ -18,7 +18,8 @@ internal sealed class JobTables
         Runs = new Runs(Batches);
         Labels = new Labels(Clients, Batches, Runs);
         Queues = new JobQueues(records, Clients, Batches, Labels);
-        Jobs = new JobStore(records, Queues, Clients, Labels);
+        SecretBatches = new SecretBatches(Batches);
+        Jobs = new JobStore(records, Queues, Clients, Labels, SecretBatches);
         Deliveries = new Deliveries(Jobs, Queues, Clients, Batches, Labels);
         SenderRules = new SenderRules(this);
         Lists = new Lists(this);
@@ -32,6 +33,8 @@ internal sealed class JobTables
     public JobQueues Queues { get; }
 
     public BatchStore Batches { get; }
+
+    public SecretBatches SecretBatches { get; }
 
     public Runs Runs { get; }
 
@@ -77,8 +80,7 @@ internal sealed class JobTables
     public UInt128 ChecksumWithoutNacks => Checksum - Deliveries.Leases.NackChecksum;
 
     /// <summary>When the oldest pull that is still retained was applied; null if there is none.</summary>
-    public long? OldestPullMs =>
-        Deliveries.Pulls.TryFindExpired(long.MaxValue, out int pull) ? Deliveries.Pulls.Records[pull].TimeMs : null;
+    public long? OldestPullMs => Deliveries.Pulls.Oldest?.TimeMs;
 
     /// <summary>When the oldest cancelled job that is still retained was cancelled; null if there is none.</summary>
     public long? OldestCancellationMs =>
@@ -160,16 +162,16 @@ internal sealed class JobTables
     public Outcome Expire(Expire command)
     {
         Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "an expiry is within its limit");
-        int budget = Deliveries.ExpirePulled(command.FinishedBeforeMs, (int)command.Max);
-        while (budget > 0 && Queues.TryFindExpired(JobState.Cancelled, command.FinishedBeforeMs, out int slot))
-        {
-            Jobs.Evict(slot);
-            budget--;
-        }
+        return ExpireOthersThanPulled(command, Deliveries.ExpirePulled(command.FinishedBeforeMs, (int)command.Max));
+    }
 
-        budget = Jobs.Tombstones.Expire(command.FinishedBeforeMs, budget);
-        Deliveries.ExpireUnpulled(command.UnpulledBeforeMs, budget);
-        return new Outcome();
+    /// <summary>Like <see cref="Expire"/>, but spares the pulled jobs that are long.</summary>
+    public Outcome ExpireShort(ExpireShort command)
+    {
+        Expire expire = command.Expire;
+        Invariant.That(expire.Max is >= 1 and <= Limits.MaxJobsPerCommand, "an expiry is within its limit");
+        int budget = Deliveries.ExpireShort(command.FirstPull, expire.FinishedBeforeMs, (int)expire.Max);
+        return ExpireOthersThanPulled(expire, budget);
     }
 
     /// <summary>Like <see cref="Expire"/>, but spares all jobs.</summary>
@@ -202,7 +204,7 @@ internal sealed class JobTables
             cursor++;
             if (MayBury(slot))
             {
-                Jobs.Bury(slot);
+                Jobs.Bury(slot, Jobs[slot].FinishedMs);
             }
         }
 
@@ -216,8 +218,9 @@ internal sealed class JobTables
     public bool MayBury(int slot) => Batches.Find(Labels.BatchOf(Jobs[slot].Id)) is not { } batch
         || batch.Parts[Jobs[slot].ClientNumber][JobState.Cancelled] > 1;
 
-    public bool HasExpired(Expire command) => OldestPullMs < command.FinishedBeforeMs
-        || OldestCancellationMs < command.FinishedBeforeMs
+    public bool HasExpired(Expire command) => OldestPullMs < command.FinishedBeforeMs || HasExpiredOthersThanPulled(command);
+
+    public bool HasExpiredOthersThanPulled(Expire command) => OldestCancellationMs < command.FinishedBeforeMs
         || Jobs.Tombstones.OldestMs < command.FinishedBeforeMs
         || Queues.TryFindExpired(JobState.Completed, command.UnpulledBeforeMs, out _);
 
@@ -230,6 +233,19 @@ internal sealed class JobTables
         Batches.RewindClock(timeMs);
         Quarantines.RewindClock(timeMs);
         LastTimeMs = timeMs;
+        return new Outcome();
+    }
+
+    private Outcome ExpireOthersThanPulled(Expire command, int budget)
+    {
+        while (budget > 0 && Queues.TryFindExpired(JobState.Cancelled, command.FinishedBeforeMs, out int slot))
+        {
+            Jobs.Evict(slot);
+            budget--;
+        }
+
+        budget = Jobs.Tombstones.Expire(command.FinishedBeforeMs, budget);
+        Deliveries.ExpireUnpulled(command.UnpulledBeforeMs, budget);
         return new Outcome();
     }
 

@@ -66,15 +66,6 @@ internal abstract class FileSystem
     /// <exception cref="IOException">It cannot be opened for another reason.</exception>
     public abstract SafeFileHandle OpenRead(byte[] path);
 
-    /// <summary>Reads a small file that all users can open, and therefore lock.</summary>
-    /// <inheritdoc cref="OpenRead"/>
-    public string ReadText(string path)
-    {
-        using SafeFileHandle file = OpenRead(Encoding.UTF8.GetBytes(path));
-        using var reader = new StreamReader(new FileStream(file, FileAccess.Read));
-        return reader.ReadToEnd();
-    }
-
     /// <summary>Returns a handle that does not close the stream.</summary>
     public abstract SafeFileHandle Open(StandardStream stream);
 

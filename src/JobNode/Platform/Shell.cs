@@ -105,7 +105,8 @@ internal static partial class Shell
     [GeneratedRegex(@"[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
     private static partial Regex Unprintable();
 
-    [GeneratedRegex(@"^[\w@%+=:,./-]+\z", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
+    // Not "=": zsh replaces =ls by that program's path, also after a colon in an assignment.
+    [GeneratedRegex(@"^[\w@%+:,./-]+\z", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
     private static partial Regex PosixSafe();
 
     [GeneratedRegex(@"^[\w+:./\\-]+\z", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]

@@ -31,6 +31,25 @@ internal static class Tcp
     /// that has been reused, so the handle is checked after it.</remarks>
     public static bool IsClosedByPeer(Socket socket) => HasHangUp(socket) || socket.SafeHandle.IsClosed;
 
+    /// <summary>How many bytes the peer has received. Zero if the socket is closed, or the system does not tell.</summary>
+    public static long CountAcknowledgedBytes(Socket socket)
+    {
+        // TCP_INFO, and the offset of its tcpi_bytes_acked.
+        const int Info = 11;
+        const int Offset = 120;
+        Span<byte> info = stackalloc byte[Offset + sizeof(long)];
+        try
+        {
+            bool isKnown =
+                OperatingSystem.IsLinux() && socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, Info, info) == info.Length;
+            return isKnown ? BitConverter.ToInt64(info[Offset..]) : 0;
+        }
+        catch (ObjectDisposedException)
+        {
+            return 0;
+        }
+    }
+
     /// <summary>Names the usual reason on this system why a port cannot be bound. Null if there is none.</summary>
     public static string? FindPortOwner(int port, bool isWildcard, SocketError error) => error switch
     {

@@ -80,6 +80,12 @@ internal static class LogProtocol
     /// <summary>Command.expire_tombstones.</summary>
     public const uint TombstoneExpiry = 17;
 
+    /// <summary>Job.is_secret.</summary>
+    public const uint SecretJobs = 18;
+
+    /// <summary>Command.expire_short.</summary>
+    public const uint LongResults = 18;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
@@ -95,6 +101,7 @@ internal static class LogProtocol
         Tombstones => new(0, 24),
         Config => new(0, 26),
         Nacks => new(0, 28),
+        RetriesAhead => new(0, 30),
         _ => JobStateMachine.ProtocolVersion,
     };
 
@@ -106,8 +113,8 @@ internal static class LogProtocol
     public static JobSnapshot ToSnapshot(JobTables tables) =>
         new(tables, new SnapshotHeader { NeededVersion = VersionOf(RequiredBy(tables)).ToString() });
 
-    /// <summary>Like <see cref="ToSnapshot"/>, but a version that knows no nacks can read it too, and loses only the delays.
-    /// </summary>
+    /// <summary>Like <see cref="ToSnapshot"/>, but without the secret jobs. A version that knows no nacks can read it too, and
+    /// loses only the delays.</summary>
     /// <param name="tables">The state.</param>
     /// <param name="origin">Further fields of the header.</param>
     public static JobSnapshot ToBackup(JobTables tables, SnapshotHeader origin) =>
@@ -160,6 +167,7 @@ internal static class LogProtocol
         Kind.Nack => Nacks,
         Kind.NackAhead => RetriesAhead,
         Kind.ExpireTombstones => TombstoneExpiry,
+        Kind.ExpireShort => LongResults,
         Kind.UseFairLimits => FairLimits,
         _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
     };
@@ -169,6 +177,7 @@ internal static class LogProtocol
     {
         uint fields = job switch
         {
+            { IsSecret: true } => SecretJobs,
             { Run.IsEmpty: false } => Runs,
             { Result.IsEmpty: false } => CheapChains,
             { SourceKey: not 0 } => Files,
@@ -202,14 +211,15 @@ internal static class LogProtocol
     }
 
     /// <summary>The protocol that a state already uses.</summary>
-    public static uint RequiredBy(JobTables tables) => tables.Deliveries.Leases switch
+    public static uint RequiredBy(JobTables tables) => tables switch
     {
-        { HasRetriesAhead: true } => Math.Max(RetriesAhead, RequiredByBackupOf(tables)),
-        { HasNacks: true } => Math.Max(Nacks, RequiredByBackupOf(tables)),
+        { SecretBatches.Keys.Count: > 0 } => SecretJobs,
+        { Deliveries.Leases.HasRetriesAhead: true } => Math.Max(RetriesAhead, RequiredByBackupOf(tables)),
+        { Deliveries.Leases.HasNacks: true } => Math.Max(Nacks, RequiredByBackupOf(tables)),
         _ => RequiredByBackupOf(tables),
     };
 
-    /// <summary>The protocol that a state uses, apart from its nacks.</summary>
+    /// <summary>The protocol that a state uses, apart from its nacks and secret jobs.</summary>
     public static uint RequiredByBackupOf(JobTables tables)
     {
         uint features = tables switch

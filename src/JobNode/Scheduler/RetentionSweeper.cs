@@ -18,10 +18,13 @@ internal sealed class RetentionSweeper(
     AdmissionControl admission,
     EvictionNotices notices,
     EffectiveSettings settings,
+    VoterSet voters,
     EntryClock clock,
     TimeProvider time) : ILeaderService
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
+
+    private readonly LongResults _longResults = new();
 
     public async Task RunAsync(CancellationToken leading)
     {
@@ -39,22 +42,25 @@ internal sealed class RetentionSweeper(
     /// <summary>Returns when a job's retention ends, in Unix ms, or null if it has not begun or never ends.</summary>
     public static long? FindExpiryMs(JobTables tables, in JobRecord job, NodeOptions options) => job.State switch
     {
+        JobState.Pulled when job.IsLong && options.KeepsLongJobs => null,
         JobState.Pulled => tables.Deliveries.FindPull(job)?.TimeMs + Retention.History.ToMs(options),
         JobState.Cancelled => job.FinishedMs + Retention.History.ToMs(options),
         JobState.Completed => job.FinishedMs + Retention.Unpulled.ToMs(options),
         _ => null,
     };
 
-    /// <summary>Counts the jobs for which a retention would have ended, if these options were in effect.</summary>
+    /// <summary>Counts the jobs for which a retention would have ended, if these options were in effect for all jobs.</summary>
     public int CountExpired(Retention retention, NodeOptions options) => jobs.Read(tables =>
     {
         long nowMs = clock.NowMs(tables);
-        bool HasExpired(int slot) => FindExpiryMs(tables, tables.Jobs[slot], options) <= nowMs;
+        NodeOptions forAll = options with { KeepsLongJobs = false };
+        bool HasExpired(int slot) => FindExpiryMs(tables, tables.Jobs[slot], forAll) <= nowMs;
         return retention.States.Sum(state => tables.Queues.QueueOf(state).CountWhile(HasExpired));
     });
 
     /// <summary>Returns the next command that evicts jobs whose retention has ended, or null if there are none.</summary>
-    internal static Command? FindExpiry(JobTables tables, NodeOptions options, EntryClock clock)
+    internal static Command? FindExpiry(
+        JobTables tables, NodeOptions options, EntryClock clock, LongResults longResults, uint protocol)
     {
         var expire = new Expire
         {
@@ -64,6 +70,11 @@ internal sealed class RetentionSweeper(
                 : tables.Deliveries.ClampToLeases(Cutoff(options.RetentionUnpulled), clock.NowMs(tables)),
             Max = Limits.MaxJobsPerCommand,
         };
+        if (options.KeepsLongJobs)
+        {
+            return longResults.Spare(tables, expire, protocol);
+        }
+
         return tables.HasExpired(expire) ? new Command { Expire = expire } : null;
 
         long Cutoff(TimeSpan retention) => clock.SettledMs(tables, retention) - (long)retention.TotalMilliseconds;
@@ -77,7 +88,8 @@ internal sealed class RetentionSweeper(
             return false;
         }
 
-        if (settings.Resolved is { } options && jobs.Read(tables => FindExpiry(tables, options, clock)) is { } expiry)
+        if (settings.Resolved is { } options
+            && jobs.Read(tables => FindExpiry(tables, options, clock, _longResults, voters.Protocol)) is { } expiry)
         {
             await proposer.ProposeAsync([expiry], leading);
             return true;

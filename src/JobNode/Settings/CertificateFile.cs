@@ -131,6 +131,7 @@ internal static class CertificateFile
         bool isDer = bytes is [0x30, > 0x80, ..] or [0x30, _, 0x02, ..];
         if (!isDer)
         {
+            TextFile.RequireText(bytes, path, FileLimit.Certificates);
             return TextFile.Decode(bytes).Replace("\\n", "\n", StringComparison.Ordinal);
         }
 

@@ -28,7 +28,9 @@ internal sealed record ClusterSetting(
         new(
             "retention",
             options => FormatDuration(options.Retention),
-            (options, text) => Retention.History.Parse(text, out _) is { } time ? options with { Retention = time } : null,
+            (options, text) => Retention.History.Parse(text, out _) is { } time
+                ? options with { Retention = time, KeepsLongJobs = false }
+                : null,
             $"{Time}, or never")
         {
             IsForLeader = true,

@@ -42,7 +42,7 @@ internal sealed class EffectiveSettings(NodeOptions flags)
 
     /// <summary>On the leader: takes the settings of the other voters into account.</summary>
     /// <param name="voters">What they last reported. Up to version 0.25, that is nothing.</param>
-    public void Resolve(IEnumerable<NodeSettings> voters)
+    public void Resolve(IReadOnlyList<NodeSettings> voters)
     {
         NodeOptions options = flags;
         foreach (SettingValue reported in voters.SelectMany(voter => voter.Values))
@@ -55,8 +55,9 @@ internal sealed class EffectiveSettings(NodeOptions flags)
             }
         }
 
+        bool keepsLongJobs = flags.KeepsLongJobs || voters.Any(voter => !voter.ExpiresLongJobs);
         using Lock.Scope scope = _lock.EnterScope();
-        _state = Combine(options, Stored);
+        _state = Combine(options with { KeepsLongJobs = keepsLongJobs }, Stored);
     }
 
     /// <summary>Call this when the settings of a voter are unknown, or this node no longer leads.</summary>

@@ -73,6 +73,9 @@ internal sealed record NodeOptions
     public TimeSpan DrainTarget { get; init; } = TimeSpan.FromMinutes(10);
     public TimeSpan Retention { get; init; } = TimeSpan.FromDays(1);
 
+    /// <summary>Whether <see cref="Retention"/> spares the pulled results of long jobs, as it does unless it was set.</summary>
+    public bool KeepsLongJobs { get; init; } = true;
+
     /// <summary>Zero retains unpulled results forever.</summary>
     public TimeSpan RetentionUnpulled { get; init; }
 
@@ -87,9 +90,6 @@ internal sealed record NodeOptions
 
     /// <summary>The memory that all requests may hold together; null for a share of the heap.</summary>
     public long? AllowanceBytes { get; init; }
-
-    /// <summary>The receive window that an HTTP/2 upload starts with; null for what the heap affords.</summary>
-    public int? StreamWindowBytes { get; init; }
 
     /// <summary>Triggers a snapshot after this many log entries, regardless of their size.</summary>
     public int EntriesPerSnapshot { get; init; } = 200_000;

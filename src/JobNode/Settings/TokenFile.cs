@@ -49,6 +49,12 @@ internal sealed class TokenFile
             }
 
             string location = $"{path}, line {i + 1}";
+            if (hasScopes && text.Contains('\uFFFD', StringComparison.Ordinal))
+            {
+                // The name identifies a client, so a misread one would lose its jobs, or share them with another.
+                throw new IOException($"{location}: a character is not valid UTF-8; correct it, and save the file as UTF-8");
+            }
+
             Token entry = Parse(line, hasScopes, location);
             if (hasScopes)
             {
@@ -105,8 +111,10 @@ internal sealed class TokenFile
         bool isWellFormed = token.Length is >= MinTokenLength and <= 256 && TokenText.IsToken(token);
         if (!isAnonymous && !isWellFormed)
         {
-            throw new IOException(
-                $"{location}: a token must have 16 to 256 letters, digits or -._~+/=; create one with: openssl rand -hex 32");
+            string advice = Ascii.IsValid(token)
+                ? "create one with: openssl rand -hex 32"
+                : "this one is not ASCII, so correct it, and save the file as UTF-8";
+            throw new IOException($"{location}: a token must have 16 to 256 letters, digits or -._~+/=; {advice}");
         }
 
         string[] scopes = hasScopes ? ParseScopes(line.Groups["scopes"].Value, location) : KnownScopes;

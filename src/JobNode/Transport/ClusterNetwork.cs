@@ -126,11 +126,11 @@ internal sealed class ClusterNetwork(
     {
         using TimeoutTokenSource timeout = CreateCallTimeout(token);
 
-        // With TLS, every port speaks HTTP/2. Without it, the API port speaks only HTTP/1.1.
+        // Without TLS, this is HTTP/1.1. With TLS, it offers both versions, because a cluster port would otherwise log an error.
         using var request = new HttpRequestMessage(HttpMethod.Get, new Uri(UriOf(address), "/livez"))
         {
-            Version = self.Scheme == Uri.UriSchemeHttps ? HttpVersion.Version20 : HttpVersion.Version11,
-            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            Version = HttpVersion.Version20,
+            VersionPolicy = HttpVersionPolicy.RequestVersionOrLower,
         };
         try
         {

@@ -165,8 +165,8 @@ groups:
         annotations:
           summary: A node computed wrong results and has been quarantined
           description: >-
-            'jobnode status' names it. Its CPU or memory is faulty: replace the machine, or repair it and run
-            'jobnode members release ID'.
+            'jobnode status' names it. Its CPU or memory is faulty: replace or repair the machine, check the lists that
+            matter, and run 'jobnode members release ID'.
 
       - alert: JobnodeVotersDiffer
         expr: max by (job) (jobnode_differing_voters) > 0

@@ -169,24 +169,47 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Theory]
-    [InlineData("utf-16")]
-    [InlineData("utf-16BE")]
-    [InlineData("utf-32")]
-    [InlineData("utf-8")]
-    public async Task Lines_may_have_any_unicode_encoding_and_share_the_settings_of_the_query(string encoding)
+    [InlineData("utf-16", "\uFEFF", "utf-8")]
+    [InlineData("utf-16BE", "\uFEFF", "utf-16")]
+    [InlineData("utf-8", "\uFEFF", "utf-8")]
+    [InlineData("utf-8", "", "us-ascii")]
+    [InlineData("utf-8", "", "iso-8859-1")]
+    [InlineData("utf-8", "", "utf-7")]
+    public async Task Lines_are_decoded_by_their_byte_order_mark_alone_and_share_the_settings_of_the_query(
+        string encoding, string mark, string charset)
     {
-        Encoding unicode = Encoding.GetEncoding(encoding);
-        byte[] text = unicode.GetBytes("{\"text\":\"é\"}\r\n{\"text\":\"b\",\"iterations\":\"4\"}\r\n");
-        foreach (byte[] body in (byte[][])[text, [.. unicode.Preamble, .. text]])
-        {
-            using HttpResponseMessage response = await node.Http.PostAsync(
-                "/jobs?iterations=1&batch=shared", new ByteArrayContent(body));
-            string[] ids = [.. (await response.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("id").GetString()!)];
-            JobView first = await node.ReadAsync(ids[0]);
-            Assert.Equal((Convert.ToHexStringLower(SHA512.HashData("é"u8)), "shared"), (first.Result, first.Batch));
-            Assert.Equal(4UL, (await node.ReadAsync(ids[1])).Iterations);
-        }
+        string text = mark + "{\"text\":\"é😀\"}\r\n{\"text\":\"b\",\"iterations\":\"4\"}\r\n";
+        string[] lines = await PostEncodedAsync(Encoding.GetEncoding(encoding).GetBytes(text), charset);
+        string[] ids = [.. lines.Select(line => JsonDocument.Parse(line).RootElement.GetProperty("id").GetString()!)];
+        JobView first = await node.ReadAsync(ids[0]);
+        Assert.Equal((Convert.ToHexStringLower(SHA512.HashData("é😀"u8)), "shared"), (first.Result, first.Batch));
+        Assert.Equal(4UL, (await node.ReadAsync(ids[1])).Iterations);
+    }
+
+    [Theory]
+    [InlineData("utf-16", "")]
+    [InlineData("utf-16BE", "")]
+    [InlineData("utf-32", "")]
+    [InlineData("utf-32", "\uFEFF")]
+    [InlineData("iso-8859-1", "")]
+    public async Task Lines_in_any_other_encoding_must_be_saved_as_UTF8(string encoding, string mark)
+    {
+        byte[] body = Encoding.GetEncoding(encoding).GetBytes(mark + "{\"text\":\"é\"}\r\n");
+        Assert.Contains("save the file as UTF-8", Assert.Single(await PostEncodedAsync(body, charset: encoding)));
+    }
+
+    [Fact]
+    public async Task Invalid_UTF16_is_refused_and_not_hashed_as_a_replacement_character()
+    {
+        byte[] body = [.. Encoding.Unicode.GetBytes("\uFEFF{\"text\":\""), 0x3d, 0xd8, .. Encoding.Unicode.GetBytes("\"}\n")];
+        Assert.Contains("save the file as UTF-8", Assert.Single(await PostEncodedAsync(body, "utf-16")));
+    }
+
+    [Fact]
+    public async Task Lines_that_were_appended_to_UTF16_name_the_cause()
+    {
+        byte[] body = [.. Encoding.Unicode.GetBytes("\uFEFF{\"text\":\"a\"}\n"), .. "{\"text\":\"bc\"}\n"u8];
+        Assert.Matches("Line 2.* as UTF-8", (await PostEncodedAsync(body, "utf-16"))[1]);
     }
 
     [Fact]
@@ -235,6 +258,14 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     {
         using var body = new StringContent(string.Join('\n', lines), Encoding.UTF8, "application/x-ndjson");
         using HttpResponseMessage response = await node.Http.PostAsync("/jobs", body);
+        return (await response.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+    }
+
+    private async Task<string[]> PostEncodedAsync(byte[] body, string charset)
+    {
+        using var content = new ByteArrayContent(body);
+        content.Headers.ContentType = new("application/x-ndjson", charset);
+        using HttpResponseMessage response = await node.Http.PostAsync("/jobs?iterations=1&batch=shared", content);
         return (await response.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries);
     }
 }

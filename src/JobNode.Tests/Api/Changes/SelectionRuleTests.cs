@@ -115,17 +115,16 @@ public sealed class SelectionRuleTests
             List<ModelJob> jobs, List<(string? Client, string? Batch, bool ByOperator)> rules)
         {
             bool liftsSharedPause = Verb == "resume" && this["search"] is null
-                && rules.Exists(rule => rule.Client is null && (this["batch"] ?? rule.Batch) == rule.Batch);
+                && rules.Exists(rule => rule.Client is null && this["batch"] == rule.Batch);
             bool mayChangeOthers = Caller == "op" || (Caller != "guest" && Verb == "cancel" && this["id"] is not null);
             ModelJob[] inBatch = [.. jobs.Where(job => (this["batch"] ?? job.Batch) == job.Batch)];
-            bool isOwn = !mayChangeOthers
-                || (PrefersOwn && !liftsSharedPause && this["id"] is null && inBatch.Any(job => job.Client == Caller));
+            bool isOwn = !mayChangeOthers || (PrefersOwn && !liftsSharedPause && this["id"] is null);
             string? owner = this["client"] ?? (isOwn ? Caller : null);
-            ModelJob[] matches = [.. inBatch.Where(job => !job.IsCancelled
-                && (owner ?? job.Client) == job.Client
+            ModelJob[] ofAllClients = [.. inBatch.Where(job => !job.IsCancelled
                 && (this["search"] ?? job.Name) == job.Name
                 && (this["id"] ?? job.Id) == job.Id
                 && (this["state"] != "paused" || job.PauseLevel > 0))];
+            ModelJob[] matches = [.. ofAllClients.Where(job => (owner ?? job.Client) == job.Client)];
             ModelJob[] counted = [.. matches.Where(job => Verb switch
             {
                 "pause" => job.PauseLevel < Rank,
@@ -135,7 +134,11 @@ public sealed class SelectionRuleTests
             })];
             bool isForeign = owner != Caller || jobs.Exists(job => job.Id == this["id"] && job.Client != Caller);
             bool isOutranked = Verb == "resume" && counted.Length == 0 && matches.Any(job => job.PauseLevel > Rank);
-            return (owner, counted, (isForeign && !mayChangeOthers) || isOutranked);
+            bool hasPart = inBatch.Any(job => job.Client == Caller)
+                || (Verb is "pause" or "resume" && rules.Exists(rule => rule.Client == Caller && rule.Batch == this["batch"]));
+            bool isBatchOfOthers = PrefersOwn && owner == Caller && Caller != "guest" && this["id"] is null
+                && this["batch"] is not null && !hasPart && ofAllClients.Length > 0;
+            return (owner, counted, (isForeign && !mayChangeOthers) || isOutranked || isBatchOfOthers);
         }
 
         public void Apply(ModelJob[] counted, string? owner, List<(string? Client, string? Batch, bool ByOperator)> rules)

@@ -147,6 +147,14 @@ internal sealed class OpenPage : IAsyncDisposable
 
     public ILocator Row(string text) => Page.GetByRole(AriaRole.Row).Filter(new() { HasText = text });
 
+    /// <summary>Opens the same address in a new tab, which shares this one's connections and is closed with it.</summary>
+    public async Task<OpenPage> DuplicateAsync()
+    {
+        var tab = new OpenPage(await Page.Context.NewPageAsync(), new Uri(Page.Url).GetLeftPart(UriPartial.Authority));
+        await tab.Page.GotoAsync(Page.Url);
+        return tab;
+    }
+
     /// <summary>Clicks a download button and returns the file's content.</summary>
     public async Task<string> DownloadAsync(string button) => await File.ReadAllTextAsync(await SaveAsync(button));
 

@@ -27,6 +27,21 @@ public sealed class DashboardBatchTests
     }
 
     [Fact]
+    public async Task The_batch_of_a_time_lock_shows_its_progress_and_offers_no_results()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Batch = node.Batch with { Secret = true };
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        await Expect(open.Row("night/1").Locator(".download")).ToBeHiddenAsync();
+
+        await open.Row("night/1").GetByRole(AriaRole.Link).First.ClickAsync();
+
+        await Expect(open.Page.Locator("#batch-detail")).ToContainTextAsync("The results belong to a time lock");
+        await Expect(open.Page.Locator("#batch-count")).ToContainTextAsync("140 of 500");
+        await Expect(open.Button("Download sums")).ToBeDisabledAsync();
+    }
+
+    [Fact]
     public async Task A_batch_says_what_it_has_besides_its_last_run_and_a_job_when_its_proof_expires()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
@@ -94,6 +109,10 @@ public sealed class DashboardBatchTests
         node.IsComplete = false;
         await open.SaveAsync("Download 140 results: night/1");
         await Expect(open.Dialog).ToContainTextAsync("The results are incomplete.The batch changed while it was read");
+
+        node.Suspect = "It has results from before a quarantine.";
+        await open.SaveAsync("CSV");
+        await Expect(open.Dialog).ToContainTextAsync("The results are incomplete.It has results from before a quarantine.");
         open.AssertNoErrors();
     }
 
@@ -112,6 +131,21 @@ public sealed class DashboardBatchTests
 
         await open.Page.GotoAsync($"{node.Url}/#batches?search=old-5099");
         await Expect(open.Row("old-5099")).ToContainTextAsync("completed");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task A_batchs_page_warns_of_results_from_before_a_quarantine()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.AddJob("completed", 3, 1, null, "aa");
+        node.Jobs[^1] = node.Jobs[^1] with { Batch = "night/1", CompletedAt = "2027-01-01T00:00:00.000Z" };
+        node.Status = node.Status with { Quarantines = [new("00000000000000aa", "2027-01-02T00:00:00.000Z")] };
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+
+        await open.Link("night/1").ClickAsync();
+
+        await Expect(open.Page.Locator("#batch-gaps")).ToContainTextAsync("before a node was quarantined may be wrong");
         open.AssertNoErrors();
     }
 

@@ -112,6 +112,33 @@ public sealed class DashboardSelectionTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_admin_without_jobs_in_a_batch_must_include_other_clients()
+    {
+        await using OpenPage open = await OpenAsync("op");
+        await open.Button("Pause: nightly").ClickAsync();
+        await Expect(open.Dialog).ToContainTextAsync("Batch nightly has only jobs of other clients.");
+        await Expect(open.Dialog).Not.ToContainTextAsync("--all-clients");
+        await Expect(open.Button("Pause 0 jobs")).ToBeDisabledAsync();
+        await open.Field("Include other clients' jobs").CheckAsync();
+        await open.Button("Pause 4 jobs").ClickAsync();
+        await Expect(open.Row("nightly").Locator(".badge")).ToHaveTextAsync("paused");
+    }
+
+    [Fact]
+    public async Task An_admin_resumes_the_batch_of_one_other_client_as_it_has_paused_it()
+    {
+        await EnqueueAsync("bob", "solo", "s-1");
+        await using OpenPage open = await OpenAsync("op");
+        await open.Button("Pause: solo").ClickAsync();
+        await open.Button("Pause 1 job").ClickAsync();
+        await open.Button("Resume: solo").ClickAsync();
+        await Expect(open.Dialog).ToContainTextAsync("This affects the work of bob.");
+        await open.Button("Resume 1 job").ClickAsync();
+        await Expect(open.Dialog).ToHaveCountAsync(0);
+        Assert.Empty(await NamesAsync("paused"));
+    }
+
+    [Fact]
     public async Task Selected_rows_are_changed_by_ID_and_other_clients_jobs_are_left_alone()
     {
         await using OpenPage open = await OpenAsync("ana", "#all?sort=oldest");

@@ -344,6 +344,23 @@ public sealed class DashboardTests
     }
 
     [Fact]
+    public async Task A_quarantined_node_that_has_left_is_named_and_can_be_released()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Status = node.Status with { Quarantines = [new("00000000000000aa", "2027-01-01T00:00:00.000Z")] };
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#cluster");
+        await Expect(open.Page.Locator("#departed")).ToContainTextAsync("Node 00000000000000aa has left, but is still");
+        await open.AuditAsync();
+
+        await open.Button("Release").ClickAsync();
+        await open.Page.Locator("#confirm-yes").ClickAsync();
+
+        await Expect(open.Dialog).ToHaveCountAsync(0);
+        Assert.Equal(["POST /members/00000000000000aa/release"], node.NodeChanges);
+        open.AssertNoErrors();
+    }
+
+    [Fact]
     public async Task A_nodes_card_opens_its_details_and_the_actions_that_fit_its_state_and_the_token()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();

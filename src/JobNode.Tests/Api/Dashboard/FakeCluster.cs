@@ -67,6 +67,8 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>The verdict of <c>GET /results</c>.</summary>
     public bool? IsComplete { get; set; }
 
+    public string? Suspect { get; set; }
+
     public EventHistoryView EventsResponse { get; set; } = new([], []);
 
     /// <summary>Bodies of the jobs that were uploaded.</summary>
@@ -198,7 +200,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         app.MapGet("/events", (HttpContext http) => http.Request.Headers.Authorization == Authorization
             ? Results.Json(EventsResponse)
             : Problems.TokenNeeded("This node requires a token."));
-        app.MapGet("/results", (string batch) => Results.Json(new ResultPage(
+        app.MapGet("/results", (string batch) => Batch.Secret ? Problems.Forbidden("Secret.") : Results.Json(new ResultPage(
             [
                 .. Jobs.Where(job => job.Batch == batch).Select(job => new ListedResult(
                     job.Id, job.Name, job.State == "running" ? "pending" : job.State, job.Result, job.Iterations, job.Hash)),
@@ -206,7 +208,8 @@ internal sealed class FakeCluster : IAsyncDisposable
             NextCursor: null,
             Batch.Expired,
             Batch.Senders ?? [],
-            IsComplete)));
+            IsComplete,
+            Suspect: Suspect)));
         app.MapMethods("/senders", ["POST", "PUT", "DELETE"], (HttpRequest request) =>
         {
             if (request.Query.ContainsKey("run"))

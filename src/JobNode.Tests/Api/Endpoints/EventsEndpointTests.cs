@@ -1,4 +1,3 @@
-using System.Net.Http.Headers;
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
@@ -103,14 +102,16 @@ public sealed class EventsEndpointTests
     }
 
     [Theory]
-    [InlineData("?last=12h", null, false)]
-    [InlineData("", "*/*", false)]
-    [InlineData("", null, true)]
-    [InlineData("?last=12h", "text/event-stream", true)]
-    public void Only_a_request_that_an_old_client_could_send_gets_the_stream(string query, string? accept, bool isStream)
+    [InlineData(null, false)]
+    [InlineData("*/*", false)]
+    [InlineData("text/*", false)]
+    [InlineData("not a type", false)]
+    [InlineData("application/json, text/event-stream;q=0", false)]
+    [InlineData("text/event-stream", true)]
+    [InlineData("application/json;q=0.9, Text/Event-Stream; charset=utf-8", true)]
+    public void Only_a_request_that_asks_for_the_stream_gets_it(string? accept, bool isStream)
     {
         HttpRequest request = new DefaultHttpContext().Request;
-        request.QueryString = new QueryString(query);
         request.Headers.Accept = accept;
 
         Assert.Equal(isStream, LegacyEndpoints.WantsStatusStream(request));
@@ -120,9 +121,7 @@ public sealed class EventsEndpointTests
 
     private static async Task<EventHistoryView> ReadAsync(ClusterUnderTest cluster, int node, string query = "")
     {
-        using var request = new HttpRequestMessage(HttpMethod.Get, cluster.Api(node, $"/events{query}"));
-        request.Headers.Accept.Add(new MediaTypeWithQualityHeaderValue("*/*"));
-        using HttpResponseMessage response = await cluster.Http.SendAsync(request);
+        using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(node, $"/events{query}"));
         return (await response.Content.ReadFromJsonAsync(ApiJson.Default.EventHistoryView))!;
     }
 

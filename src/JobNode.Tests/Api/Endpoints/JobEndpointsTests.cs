@@ -322,7 +322,8 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal(members.Leader, Assert.Single(members.Members).Address);
         Assert.Contains("GET /status", await (await node.Http.PostAsync("/members/1/promote", null)).Content.ReadAsStringAsync());
         Assert.Contains("no-quorum", await node.Http.GetStringAsync("/problems/no-quorum"));
-        await using Stream events = await node.Http.GetStreamAsync("/events");
+        using var eventSource = new HttpClient { DefaultRequestHeaders = { { "Accept", "text/event-stream" } } };
+        await using Stream events = await eventSource.GetStreamAsync($"{node.Url}/events");
         using var reader = new StreamReader(events);
         Assert.Equal("event: status", await reader.ReadLineAsync());
         Assert.StartsWith("data: {\"node\":", await reader.ReadLineAsync());

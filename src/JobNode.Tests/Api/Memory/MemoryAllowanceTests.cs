@@ -11,9 +11,9 @@ public sealed class MemoryAllowanceTests
     public void Shares_are_granted_in_order_of_arrival_so_that_small_ones_cannot_starve_a_large_one()
     {
         MemoryAllowance.Share holder = Hold(60);
-        Task large = _allowance.CreateShare().GrowAsync(80);
-        Task small = _allowance.CreateShare().GrowAsync(10);
-        Assert.False(_allowance.CreateShare().TryGrow(1));
+        Task large = Answer().GrowAsync(80);
+        Task small = Answer().GrowAsync(10);
+        Assert.False(Answer().TryGrow(1));
         Assert.Equal((false, false), (large.IsCompleted, small.IsCompleted));
 
         holder.Resize(20);
@@ -40,17 +40,46 @@ public sealed class MemoryAllowanceTests
     public void Uploads_leave_room_for_answers()
     {
         Hold(80);
-        Assert.False(_allowance.CreateShare(isUpload: true).TryGrow(20));
-        Assert.True(_allowance.CreateShare().TryGrow(20));
+        Assert.False(Upload().TryGrow(20));
+        Assert.True(Answer().TryGrow(20));
+    }
+
+    [Fact]
+    public void An_answer_that_fits_overtakes_waiting_uploads_which_keep_their_order()
+    {
+        MemoryAllowance.Share holder = Hold(70);
+        Task large = Upload().GrowAsync(30);
+        Task small = Upload().GrowAsync(5);
+        Assert.True(Answer().GrowAsync(10).IsCompleted);
+        Assert.Equal((false, false), (large.IsCompleted, small.IsCompleted));
+
+        // The answer uses the eighth that uploads leave free, so it does not delay them.
+        holder.Resize(58);
+        Assert.Equal((true, false), (large.IsCompleted, small.IsCompleted));
+    }
+
+    [Fact]
+    public void Answers_stop_overtaking_once_only_they_keep_an_upload_out()
+    {
+        MemoryAllowance.Share holder = Hold(60);
+        Task upload = Upload().GrowAsync(40);
+        MemoryAllowance.Share overtaker = Answer();
+        Assert.True(overtaker.GrowAsync(35).IsCompleted);
+
+        holder.Resize(30);
+        Task next = Answer().GrowAsync(30);
+        Assert.Equal((false, false), (upload.IsCompleted, next.IsCompleted));
+        overtaker.Dispose();
+        Assert.Equal((true, true), (upload.IsCompleted, next.IsCompleted));
     }
 
     [Fact]
     public void A_share_that_gives_up_lets_those_behind_it_proceed()
     {
         Hold(60);
-        MemoryAllowance.Share large = _allowance.CreateShare();
+        MemoryAllowance.Share large = Answer();
         _ = large.GrowAsync(80);
-        Task small = _allowance.CreateShare().GrowAsync(10);
+        Task small = Answer().GrowAsync(10);
         large.Dispose();
         Assert.True(small.IsCompleted);
         Assert.Equal((70, 0), _allowance.Load);
@@ -63,7 +92,7 @@ public sealed class MemoryAllowanceTests
         const int Largest = 90;
         var random = new Random(seed);
         List<(MemoryAllowance.Share Share, Task Granted)> requests =
-            [.. Enumerable.Range(0, 50).Select(_ => (_allowance.CreateShare(), Task.CompletedTask))];
+            [.. Enumerable.Range(0, 50).Select(_ => (random.Next(2) == 0 ? Answer() : Upload(), Task.CompletedTask))];
         while (requests.Count > 0)
         {
             int[] running = [.. Enumerable.Range(0, requests.Count).Where(at => requests[at].Granted.IsCompleted)];
@@ -94,9 +123,13 @@ public sealed class MemoryAllowanceTests
         Assert.Equal((0, 0), _allowance.Load);
     }
 
+    private MemoryAllowance.Share Answer() => _allowance.CreateShare(isAnswer: true);
+
+    private MemoryAllowance.Share Upload() => _allowance.CreateShare();
+
     private MemoryAllowance.Share Hold(long bytes)
     {
-        MemoryAllowance.Share share = _allowance.CreateShare();
+        MemoryAllowance.Share share = Answer();
         Assert.True(share.TryGrow(bytes));
         return share;
     }

@@ -1,16 +1,18 @@
 using System.IO.Compression;
 using System.Net;
 using System.Net.Http.Json;
+using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
+using JobNode.Api.BulkEnqueue;
 using JobNode.Api.Memory;
 using JobNode.Client.Api;
-using JobNode.Hosting.Http2;
+using JobNode.Forwarding;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Security;
 using JobNode.Tests.Support;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace JobNode.Tests.Api.Memory;
 
@@ -136,11 +138,133 @@ public sealed class RequestMemoryTests
             HttpMethod.Post, 0, "/pullCompleted?top=400&lease=1h", ApiJson.Default.ListPulledJob, key: prefix + key);
     }
 
+    [Theory]
+    [InlineData("")]
+    [InlineData("{}")]
+    public async Task A_pull_overtakes_an_upload_that_waits(string body)
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+        crowd.Resize(MemoryAllowance.MinCapacity - (1 << 20));
+        Task<HttpResponseMessage> upload = SendAsync(cluster, 0, Large["a long line"]());
+        await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == 1, "the upload waits");
+
+        await AssertServedAsync(SendAsync(cluster, 0, Post("/pullCompleted?top=4096", body)));
+        string metrics = await AssertServedAsync(SendAsync(cluster, 0, Get("/metrics")));
+        Assert.Matches("\njobnode_allowance_waiting_requests{[^}]*pool=\"requests\"[^}]*} 1\\b", metrics);
+        crowd.Dispose();
+        await AssertServedAsync(upload);
+    }
+
+    [Fact]
+    public async Task A_pull_needs_memory_only_for_the_results_that_it_would_return()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 3);
+        int leader = await cluster.WaitForLeaderAsync();
+        int follower = (leader + 1) % 3;
+        Assert.Equal(Results / 2, (await PullAsync(leader, "b")).Count);
+        foreach (int node in (int[])[leader, follower])
+        {
+            MemoryAllowance.Share crowd = Exhaust(cluster, node);
+            Assert.Single(await PullAsync(node, $"b{node}"));
+            Task<List<PulledJob>> retry = PullAsync(node, "b");
+            await Wait.UntilAsync(() => LoadOf(cluster, node).Waiting == 1, "the retry of the large pull waits");
+            crowd.Dispose();
+            Assert.Equal(Results / 2, (await retry).Count);
+        }
+
+        Task<List<PulledJob>> PullAsync(int node, string batch) => cluster.RequestAsync(
+            HttpMethod.Post, node, $"/pullCompleted?top=4096&batch={batch}", ApiJson.Default.ListPulledJob, key: $"once:{batch}");
+    }
+
+    [Fact]
+    public async Task Without_a_leader_pulls_hold_nothing_and_all_requests_are_told_the_cause()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 3);
+        await cluster.CrashAsync(1, 2);
+        cluster.UseRealTimeouts();
+        await cluster.SkipUntilAsync(
+            () => Task.FromResult(cluster.Get<LeaderDiscovery>(0).RaftLeaderAddress is null), () => "the leader is lost");
+        MemoryAllowance.Share crowd = Exhaust(cluster, 0);
+        Task<HttpResponseMessage> upload = SendAsync(cluster, 0, Large["a form"]());
+        await AssertNoQuorumAsync(upload);
+        crowd.Dispose();
+        await AssertNoQuorumAsync(SendAsync(cluster, 0, Large["a pull"]()), maxUsedBytes: 0);
+
+        async Task AssertNoQuorumAsync(Task<HttpResponseMessage> request, long maxUsedBytes = long.MaxValue)
+        {
+            await cluster.SkipUntilAsync(
+                () =>
+                {
+                    Assert.InRange(LoadOf(cluster, 0).UsedBytes, 0, maxUsedBytes);
+                    return Task.FromResult(request.IsCompleted);
+                },
+                () => "the request is refused");
+            await OneNode.AssertProblemAsync(await request, 503, "no-quorum");
+        }
+    }
+
+    [Fact]
+    public async Task A_client_that_stops_reading_loses_its_memory_at_the_leader_and_at_a_follower()
+    {
+        TimeSpan idleTimeout = TimeSpan.FromSeconds(2);
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 3, options => options with { IdleTimeout = idleTimeout });
+        int leader = await cluster.WaitForLeaderAsync();
+        await AssertServedAsync(SendAsync(cluster, leader, Post("/jobs?iterations=1", Lines(4096, _ => "b"))));
+        foreach (int node in (int[])[leader, (leader + 1) % 3])
+        {
+            using TcpClient client = await ConnectWithSmallBuffersAsync(cluster, node);
+            NetworkStream stream = client.GetStream();
+            await stream.WriteAsync("GET /results?batch=b&limit=4096 HTTP/1.1\r\nHost: localhost\r\n\r\n"u8.ToArray());
+            await stream.ReadExactlyAsync(new byte[1]);
+            Assert.NotEqual(0, LoadOf(cluster, node).UsedBytes);
+            await Wait.UntilAsync(() => LoadOf(cluster, node) == (0, 0), $"node {node} has released the answer");
+            await Assert.ThrowsAsync<IOException>(() => stream.CopyToAsync(Stream.Null));
+        }
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_client_that_sends_before_it_reads_waits_for_the_budget_and_gets_every_ID(bool timesOut)
+    {
+        const int Jobs = 20_000;
+        await using ClusterUnderTest cluster = await StartAsync();
+        var budget = cluster.Get<IServiceProvider>(0).GetRequiredKeyedService<MemoryAllowance>(BulkResponseWriter.Budget);
+        using MemoryAllowance.Share crowd = budget.CreateShare();
+        crowd.Resize(budget.Capacity);
+        string ids = await AssertServedAsync(SendAsync(cluster, 0, Post("/jobs?iterations=1", Lines(Results, _ => ""))));
+        Assert.Equal(Results, ids.Count('\n'));
+
+        // The padding makes the body larger than the buffers of the sockets.
+        byte[] body = Encoding.ASCII.GetBytes(Lines(Jobs, _ => "").Replace("\n", $"{new string(' ', 1_000)}\n"));
+        using TcpClient client = await ConnectWithSmallBuffersAsync(cluster, 0);
+        NetworkStream stream = client.GetStream();
+        await stream.WriteAsync(Encoding.ASCII.GetBytes(
+            $"POST /jobs?iterations=1 HTTP/1.0\r\nHost: localhost\r\nContent-Length: {body.Length}\r\n\r\n"));
+        Task sending = stream.WriteAsync(body).AsTask();
+        await Wait.UntilAsync(() => budget.Load.Waiting == 1, "the request waits");
+        if (timesOut)
+        {
+            await cluster.SkipUntilAsync(() => Task.FromResult(sending.IsCompleted), () => "the rest is discarded");
+        }
+
+        crowd.Dispose();
+        await sending;
+        using var reader = new StreamReader(stream);
+        string[] lines = (await reader.ReadToEndAsync()).TrimEnd().Split('\n');
+        int accepted = cluster.JobsOf(0).Read(tables => tables.Jobs.Count) - (2 * Results);
+        Assert.Equal(accepted, lines.Count(line => line.StartsWith("{\"id\":", StringComparison.Ordinal)));
+        Assert.Equal((timesOut, timesOut), (accepted < Jobs, lines[^1].Contains("/problems/overloaded")));
+        Assert.Equal((0, 0), budget.Load);
+    }
+
     [Fact]
     public async Task A_long_poll_holds_nothing_and_then_waits_only_briefly()
     {
         await using ClusterUnderTest cluster = await StartAsync();
-        Task<HttpResponseMessage> pull = SendAsync(cluster, 0, Post("/pullCompleted?top=4096&batch=none&wait=60s", ""));
+        await AssertServedAsync(SendAsync(cluster, 0, Post("/pullCompleted?top=4096&lease=50s", "")));
+        Task<HttpResponseMessage> pull = SendAsync(cluster, 0, Post("/pullCompleted?top=4096&wait=60s", ""));
         await cluster.UntilPullsWaitAsync(1);
         Assert.Equal((0, 0), LoadOf(cluster, 0));
 
@@ -200,47 +324,6 @@ public sealed class RequestMemoryTests
         }
     }
 
-    [Theory]
-    [InlineData(64 << 10)]
-    [InlineData(StreamWindows.LargeBytes)]
-    public async Task Waiting_streams_do_not_block_an_upload_on_their_connection(int window)
-    {
-        const int Streams = 90;
-        using var certificates = new CertificateFolder();
-        await using ClusterUnderTest cluster = await StartAsync(
-            adapt: options => options with { ApiTls = certificates.Make("a"), ApiAlsoPlain = true, StreamWindowBytes = window });
-        using var handler = new SocketsHttpHandler();
-        handler.SslOptions.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
-        using var http2 = new HttpClient(handler) { BaseAddress = new Uri($"https://{cluster.OptionsOf(0).Listen}") };
-        MemoryAllowance.Share crowd = Exhaust(cluster, 0);
-        Task<HttpResponseMessage>[] waiting = [.. Enumerable.Range(0, Streams).Select(_ => Send(Large["a long line"]()))];
-        await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == Streams, "all streams wait");
-
-        await AssertServedAsync(Send(Post("/enqueue?iterations=1", LongText)));
-        Assert.Equal(Streams, LoadOf(cluster, 0).Waiting);
-        crowd.Dispose();
-        await Task.WhenAll(waiting.Select(AssertServedAsync));
-
-        Task<HttpResponseMessage> Send(HttpRequestMessage request)
-        {
-            request.Version = HttpVersion.Version20;
-            request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
-            return http2.SendAsync(request);
-        }
-    }
-
-    [Fact]
-    public async Task The_description_of_the_api_names_the_host_of_each_request()
-    {
-        await using ClusterUnderTest cluster = await StartAsync();
-        foreach (string host in (string[])["localhost:1", "127.0.0.1:2"])
-        {
-            HttpRequestMessage request = Get("/openapi.json");
-            request.Headers.Host = host;
-            Assert.Contains($"\"url\": \"http://{host}/\"", await AssertServedAsync(SendAsync(cluster, 0, request)));
-        }
-    }
-
     /// <summary>Starts a cluster with a large batch "b", and with many small ones.</summary>
     private static async Task<ClusterUnderTest> StartAsync(int nodes = 1, Func<NodeOptions, NodeOptions>? adapt = null)
     {
@@ -259,6 +342,18 @@ public sealed class RequestMemoryTests
         MemoryAllowance.Share share = cluster.Get<MemoryAllowance>(node).CreateShare();
         share.Resize(MemoryAllowance.MinCapacity);
         return share;
+    }
+
+    /// <summary>With a small MSS, Linux buffers kilobytes of an unread response rather than megabytes.</summary>
+    private static async Task<TcpClient> ConnectWithSmallBuffersAsync(ClusterUnderTest cluster, int node)
+    {
+        const int Tcp = 6;
+        const int MaxSegment = 2;
+        Needs.Linux();
+        var client = new TcpClient { ReceiveBufferSize = 4096 };
+        client.Client.SetRawSocketOption(Tcp, MaxSegment, BitConverter.GetBytes(536));
+        await client.ConnectAsync(IPAddress.Loopback, cluster.OptionsOf(node).Listen.Port);
+        return client;
     }
 
     private static (long UsedBytes, int Waiting) LoadOf(ClusterUnderTest cluster, int node) =>

@@ -12,11 +12,15 @@ namespace JobNode.Tests.Api.Parsing;
 internal static class ArrivingForm
 {
     /// <summary>Returns a reader to which the body arrives a few bytes at a time, in random segments.</summary>
-    public static MultipartPipeReader Open(byte[] body, string boundary, Random random)
+    public static MultipartPipeReader Open(byte[] body, string boundary, Random random) =>
+        new(Request(body, random), boundary, Timeout.InfiniteTimeSpan);
+
+    /// <summary>Returns a request whose body arrives in that way.</summary>
+    public static HttpContext Request(byte[] body, Random random)
     {
         var http = new DefaultHttpContext();
         http.Features.Set<IRequestBodyPipeFeature>(new ArrivingBody(Segments.Split(body, new(random.Next())), random));
-        return new MultipartPipeReader(http, boundary, Timeout.InfiniteTimeSpan);
+        return http;
     }
 
     /// <summary>Reads a part to its end as Latin-1, a few bytes at a time.</summary>

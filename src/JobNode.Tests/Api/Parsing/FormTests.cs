@@ -67,7 +67,7 @@ public sealed class FormTests(OneNode node) : IClassFixture<OneNode>
                 }
             }
         }
-        catch (Exception error) when (error is IOException or InvalidDataException or ProblemException)
+        catch (ProblemException)
         {
             return null;
         }

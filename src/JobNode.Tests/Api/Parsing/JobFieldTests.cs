@@ -22,6 +22,9 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
 {
     private const string Key = "idempotencyKey";
 
+    /// <summary>Only a lock sets this, which SecretJobsTests covers.</summary>
+    private const string Secret = "secret";
+
     /// <summary>A value other than the default, as it is displayed, and whether a retry must repeat it.</summary>
     private static readonly Dictionary<string, (string Text, bool IdentifiesJob)> Samples = new()
     {
@@ -45,8 +48,9 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
     public static TheoryData<string> Fields => [.. Samples.Keys];
 
     [Fact]
-    public void Every_field_has_a_sample() =>
-        Assert.Equal(JobField.All.Where(field => !field.IsData).Select(field => field.Name).Except(OfFiles), Samples.Keys);
+    public void Every_field_has_a_sample() => Assert.Equal(
+        JobField.All.Where(field => !field.IsData).Select(field => field.Name).Except(OfFiles),
+        [.. Samples.Keys, Secret]);
 
     [Fact]
     public async Task Every_field_survives_every_way_in_and_a_restore()

@@ -57,8 +57,8 @@ public sealed class LongInputTests
         ["a search"] = text => UnicodeNfc.Compose(text),
         ["an id"] = text => Query.ParseJobId(text),
         ["Accept"] = text => Query.WantsText(new DefaultHttpContext { Request = { Headers = { Accept = text } } }.Request),
-        ["Content-Encoding"] = text =>
-            new DefaultHttpContext { Request = { Headers = { ContentEncoding = text } } }.Request.Decompress(),
+        ["Content-Encoding"] = text => new DefaultHttpContext { Request = { Headers = { ContentEncoding = text } } }.Request
+            .DecodeBodyAsync(new NodeOptions { DataDirectory = "" }).AsTask().GetAwaiter().GetResult(),
         ["a wrapped value"] = text => PastedText.Unwrap(text),
         ["a count in a file"] = text => _ = InputParser.TryParseCount(text, out _, out _),
         ["a time in a file"] = text => _ = InputParser.TryParseDuration(text, needsUnit: true, out _, out _),

@@ -1,4 +1,5 @@
 using System.Text;
+using JobNode.Api;
 using JobNode.Api.Parsing;
 using Microsoft.AspNetCore.WebUtilities;
 
@@ -89,7 +90,7 @@ public sealed class MultipartPipeReaderTests
                 parts.Append(await ArrivingForm.ReadContentAsync(form, random));
             }
         }
-        catch (Exception error) when (error is IOException or InvalidDataException)
+        catch (ProblemException)
         {
             return Rejected;
         }

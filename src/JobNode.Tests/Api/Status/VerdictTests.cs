@@ -276,8 +276,8 @@ public sealed class VerdictTests
         },
         ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. c is quarantined because it computed wrong results. Its "
-        + "result for job 1 was wrong. Test its memory, then run 'jobnode members release c'. a: The certificate ends. b: The "
-        + "disk is low.");
+        + "result for job 1 was wrong. Lists with earlier results are incomplete. Test its memory, then run 'jobnode members "
+        + "release c'. a: The certificate ends. b: The disk is low.");
 
     [Fact]
     public void A_problem_that_several_nodes_report_is_one_finding() => AssertVerdict(

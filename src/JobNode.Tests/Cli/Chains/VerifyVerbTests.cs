@@ -103,6 +103,36 @@ public sealed class VerifyVerbTests : IDisposable
     }
 
     [Theory]
+    [InlineData("utf-16", "utf-8", "line 4 was appended in another encoding")]
+    [InlineData("utf-8", "utf-16", "line 4 has a NUL byte")]
+    public async Task A_list_in_two_encodings_gets_no_verdict(string first, string second, string cause)
+    {
+        var chain = new TestChain("sha256", pieces: 4, step: 32);
+        chain.FlipBit(4);
+        await File.WriteAllLinesAsync(_file, chain.Points.Take(3), Encoding.GetEncoding(first));
+        await File.AppendAllLinesAsync(_file, chain.Points.Skip(3), Encoding.GetEncoding(second));
+        CliRun run = await CliRun.OfAsync($"verify {_file} --step 32");
+        Assert.Equal((2, ""), (run.Code, run.Output));
+        Assert.Contains(cause, run.Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_seed_may_be_binary()
+    {
+        byte[] seed = [0xff, 0xfe, 0, 0, 0, 0xd8, 0xe9];
+        await File.WriteAllBytesAsync(_file, seed);
+        string result = Convert.ToHexStringLower(TestChain.Iterate("sha256", seed, 9));
+        Assert.Equal(0, (await CliRun.OfAsync($"verify {_file} -i 9 --result {result}")).Code);
+    }
+
+    [Fact]
+    public void The_time_that_a_proof_shows_is_rounded_down()
+    {
+        var proof = new ChainProof(HashFunction.Sha512, [new(1, default, 2), new(39_000_000, default, 3)]);
+        Assert.StartsWith("\nThat takes about 1 s at 20 million", VerifyReport.OfTime(proof));
+    }
+
+    [Theory]
     [InlineData("sha256", "utf-8")]
     [InlineData("sha512", "utf-16")]
     [SystemTest]

@@ -332,7 +332,7 @@ public sealed class FolderRunTests : IAsyncLifetime
         {
             case 0:
                 await RunAsync($"enqueue {spelling} -i 1e15 -b b");
-                await RunAsync("cancel -b b --yes");
+                await RunAsync("cancel -b b --all-clients --yes");
                 _mayLoseLists = true;
                 break;
             case 1:

@@ -7,7 +7,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli.Locks;
 
-/// <summary>Tests <c>jobnode lock --cluster</c> at a node whose jobs complete at once, with the digest of their body.</summary>
+/// <summary>
+/// Tests <c>jobnode lock --cluster</c> at a node whose jobs complete at once, with the digest of their body. Like version 0.34,
+/// it has no secret jobs, so the command resumes a lock that such a version has begun.
+/// </summary>
 public sealed class ClusterLockTests : IDisposable
 {
     private const int Chains = 100;
@@ -20,7 +23,12 @@ public sealed class ClusterLockTests : IDisposable
     /// <summary>Gets each new job with its index, and may change it.</summary>
     private Action<int, FakeJob> _onJob = (_, _) => { };
 
-    public ClusterLockTests() => File.WriteAllText($"{_directory}/key", "the secret");
+    public ClusterLockTests()
+    {
+        File.WriteAllText($"{_directory}/key", "the secret");
+        Digest512[] starts = [.. Enumerable.Range(0, Chains).Select(i => HashFunction.Sha512.Hash([(byte)i]))];
+        File.WriteAllText(Progress, $"{new ClusterLockState(starts, iterations: 200_000, quarantines: [])}");
+    }
 
     private string Progress => $"{_directory}/progress";
 
@@ -46,6 +54,26 @@ public sealed class ClusterLockTests : IDisposable
         Assert.Contains("can open the lock at once", run.Errors);
         Assert.Contains("Opening it takes 1 s at 20 million iterations per second", run.Errors);
         Assert.Contains("3 results differed", run.Errors);
+    }
+
+    [Theory]
+    [InlineData("path-unknown", 404)]
+    [InlineData("node-outdated", 501)]
+    public async Task No_lock_begins_beside_an_older_node(string problem, int status)
+    {
+        File.Delete(Progress);
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            http.Response.StatusCode = status;
+            return FakeNode.ProblemOf(problem, status);
+        });
+        node.Permissions = "\"enqueue\"";
+
+        CliRun run = await node.RunAsync(Command);
+
+        Assert.Equal((1, false), (run.Code, File.Exists(Progress)));
+        Assert.Contains("cannot keep a lock's jobs secret", run.Errors);
+        Assert.All(node.Calls, call => Assert.StartsWith("DELETE /secret-jobs", call));
     }
 
     [Fact]
@@ -163,7 +191,10 @@ public sealed class ClusterLockTests : IDisposable
         return node;
     }
 
-    private void AssertOpens(CliRun run)
+    private void AssertOpens(CliRun run) => AssertOpens(run, Progress);
+
+    /// <summary>Opens a lock whose chains have only their first iteration.</summary>
+    internal static void AssertOpens(CliRun run, string progress)
     {
         Assert.True(run.Code == 0, run.Errors);
         var made = TimeLock.Parse(run.Output);
@@ -174,7 +205,7 @@ public sealed class ClusterLockTests : IDisposable
         }
 
         Assert.Equal("the secret"u8, made.Decrypt(end));
-        Assert.False(File.Exists(Progress));
+        Assert.False(File.Exists(progress));
     }
 
     private string? Answer(HttpContext http)

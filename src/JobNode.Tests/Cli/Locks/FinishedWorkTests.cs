@@ -178,19 +178,6 @@ public sealed class FinishedWorkTests : IDisposable
     }
 
     [Fact]
-    public async Task A_printed_lock_does_not_block_other_chains_at_the_same_path()
-    {
-        await PrintLockAsync();
-        var other = new LockBuilder([default], 20_000_000, copies: 1);
-        other.Pieces[0] = other.Pieces[0] with { Done = 19_999_999 };
-        await File.WriteAllTextAsync(Progress, $"{other}");
-        await File.WriteAllTextAsync($"{_directory}/key", "another secret");
-
-        Assert.Equal(0, (await CliRun.OfAsync(LockCommand)).Code);
-        Assert.Empty(Directory.GetFiles(_directory, "progress*"));
-    }
-
-    [Fact]
     public async Task Finished_progress_that_only_another_user_can_read_is_left_alone()
     {
         Needs.FilePermissions();
@@ -214,7 +201,7 @@ public sealed class FinishedWorkTests : IDisposable
         await MakeRoomAsync(staysUnwritable: "out");
 
         Assert.Equal(1, await running);
-        Assert.Equal(0UL, LockBuilder.Parse(await File.ReadAllTextAsync(Progress))!.Pieces[0].Left);
+        Assert.Equal(0UL, TestLocks.ReadProgress(Progress).Pieces[0].Left);
     }
 
     /// <summary>The reader of standard error may be <c>tee</c>, with its log on the same full disk.</summary>
@@ -227,7 +214,7 @@ public sealed class FinishedWorkTests : IDisposable
         await MakeRoomAsync();
 
         CliRun run = await running;
-        Assert.Matches("printed above.*No space left.*another secret.*keep trying", run.Errors);
+        Assert.Matches("printed above.*No space left.*it opens the lock.*keep trying", run.Errors);
         Assert.Equal((0, true, false), (run.Code, File.Exists(Output), File.Exists(Progress)));
     }
 

@@ -1,8 +1,8 @@
 using JobNode.Cli.Chains;
-using JobNode.Cli.Locks;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Diagnostics;
+using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
@@ -49,19 +49,14 @@ public sealed class LockVerbTests : IDisposable
     }
 
     [Fact]
-    public async Task A_mismatched_chain_is_recomputed_until_two_results_agree()
+    [BinaryTest]
+    public async Task A_machine_whose_results_never_agree_writes_no_lock_and_keeps_its_progress()
     {
-        Digest512[] starts = [.. Enumerable.Range(0, 3).Select(SeedOf)];
-        int calls = 0;
-        Digest512[] ends = await LockVerb.ReconcileAsync(starts, [starts[0], default, starts[2], .. starts], some =>
-        {
-            // The first recomputation disagrees again; the second succeeds.
-            Digest512[] computed = [.. some];
-            computed[1] = calls++ == 0 ? default : computed[1];
-            return Task.FromResult(computed);
-        });
-        Assert.Equal(starts, ends);
-        Assert.Equal(2, calls);
+        Shell run = await Shell.TryAsync($"echo secret | {KernelFault.Variable}=always '{Needs.Binary()}' lock --for 1s "
+            + $"--progress-file {Progress} -o {Locked}");
+
+        Assert.Contains("miscalculates too often", run.Output);
+        Assert.Equal((false, true), (File.Exists(Locked), File.Exists(Progress)));
     }
 
     [Fact]

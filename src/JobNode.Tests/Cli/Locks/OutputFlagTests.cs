@@ -234,7 +234,10 @@ public sealed class OutputFlagTests : IDisposable
         Assert.Empty(Directory.GetFiles(_directory, "progress*"));
     }
 
-    /// <summary>The finished progress has one more digit than the initial one, so the size limit fails only the end.</summary>
+    /// <summary>
+    /// The finished progress has one more digit than the initial one, and the lock is longer, so the size limit fails only the
+    /// end.
+    /// </summary>
     [Theory]
     [SystemTest("script", "prlimit")]
     [BinaryTest]
@@ -243,7 +246,10 @@ public sealed class OutputFlagTests : IDisposable
     public async Task After_printing_on_a_terminal_lock_waits_until_it_can_write_a_file(string output)
     {
         Needs.NativeBinary();
-        await File.WriteAllTextAsync(Progress, TestLocks.NearlyFinishedProgress(seconds: 5));
+        byte[] secret = new byte[500];
+        await File.WriteAllBytesAsync($"{_directory}/key", secret);
+        await File.WriteAllTextAsync(
+            Progress, $"{SecretTie.Create(secret, salt: default)}{TestLocks.NearlyFinishedProgress(seconds: 5)}");
 
         string screen = await RunBinaryAsync($"""
             set -o pipefail
@@ -275,7 +281,7 @@ public sealed class OutputFlagTests : IDisposable
     /// <summary>A full pipe behind standard error blocks the command at its first notice, until the rename is done.</summary>
     [Fact]
     [BinaryTest]
-    public async Task A_relative_progress_file_is_marked_even_if_the_working_directory_is_renamed()
+    public async Task A_relative_progress_file_is_deleted_even_if_the_working_directory_is_renamed()
     {
         Needs.Linux();
 
@@ -283,14 +289,16 @@ public sealed class OutputFlagTests : IDisposable
             mkfifo errors && exec 3<>errors
             dd if=/dev/zero of=errors oflag=nonblock bs=4096 2>/dev/null || true
             mkdir old && cd old
-            "$jobnode" lock ../key --for 1s --progress-file p >/dev/full 2>&3 & command=$!
+            "$jobnode" lock ../key --for 1s --progress-file p >made 2>&3 & command=$!
             until [ -s p ]; do kill -0 $command; sleep 0.01; done
             mv ../old ../new
             dd bs=1M count=1 of=/dev/null <&3 2>/dev/null
-            wait $command || ls
+            wait $command
+            ls
             """);
 
-        Assert.Contains("p.jobnode-printed-", files);
+        // .NET deletes the empty lock file by its old path.
+        Assert.Equal("made\np.jobnode-busy", files.Trim());
     }
 
     [Theory]

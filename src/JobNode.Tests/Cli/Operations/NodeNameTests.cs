@@ -76,6 +76,17 @@ public sealed class NodeNameTests
         Assert.Empty(node.Changes);
     }
 
+    [Fact]
+    public async Task A_suggested_drain_has_the_scheme_that_a_token_would_otherwise_change()
+    {
+        await using FakeNode node = await StartClusterAsync();
+        node.Status = TestStatus.StatusOf(Machine(1), Machine(2) with { ApiAddress = "10.0.0.2:5000" });
+
+        CliRun run = await node.RunAsync("drain 2222");
+
+        Assert.Contains("with --node http://10.0.0.2:5000.", run.Errors, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("1111")]
     [InlineData("10.0.0.1")]

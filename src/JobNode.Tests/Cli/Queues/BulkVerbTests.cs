@@ -7,7 +7,7 @@ public sealed class BulkVerbTests(SharedNode node) : IClassFixture<SharedNode>
     [Theory]
     [InlineData("ana", "", 1)]
     [InlineData("ana", " --all-clients", 3)]
-    [InlineData("op", "", 3)]
+    [InlineData("op", " --all-clients", 3)]
     [InlineData("op", " --client bob", 2)]
     public async Task Cancelling_a_shared_batch_changes_the_jobs_that_it_asked_about(string caller, string flags, int count)
     {
@@ -29,6 +29,37 @@ public sealed class BulkVerbTests(SharedNode node) : IClassFixture<SharedNode>
         CliRun run = await node.RunAsync("ana", $"cancel --batch {batch}");
         Assert.Equal((1, 0), (run.Code, await node.CountAsync("theirs", "cancelled")));
         Assert.Contains(advice, run.Errors, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("cancel")]
+    [InlineData("pause")]
+    [InlineData("resume")]
+    [InlineData("prioritize --priority 3")]
+    public async Task If_only_other_clients_jobs_match_a_change_names_the_flag_and_fails_for_a_batch(string verb)
+    {
+        string batch = $"{Guid.NewGuid():N}";
+        await node.EnqueueAsync("bob", batch, 1);
+        Assert.Equal(0, (await node.RunAsync("bob", $"pause --batch {batch}")).Code);
+        foreach ((string filter, int code) in ((string, int)[])[("--state pending", 0), ($"--batch {batch}", 1)])
+        {
+            CliRun run = await node.RunAsync("op", $"{verb} {filter}");
+            Assert.Equal(code, run.Code);
+            Assert.Contains("add --all-clients", run.Output + run.Errors, StringComparison.Ordinal);
+        }
+
+        Assert.StartsWith("1 job", (await node.RunAsync("op", $"{verb} --batch {batch} --all-clients")).Output);
+    }
+
+    [Theory]
+    [InlineData("cancel --state pending", "POST /jobs/cancel?state=pending&client=ana ")]
+    [InlineData("pause --batch b", "POST /jobs/pause?batch=b&client=ana ")]
+    [InlineData("cancel --state pending --all-clients", "POST /jobs/cancel?state=pending&allClients=true ")]
+    public async Task A_change_names_its_caller_so_that_an_older_leader_does_not_widen_it(string line, string request)
+    {
+        await using FakeNode fake = await FakeNode.StartAsync(_ => """{"jobs":0,"detail":"None."}""");
+        await fake.RunAsync(line);
+        Assert.StartsWith(request, Assert.Single(fake.Changes));
     }
 
     [Fact]

@@ -129,7 +129,8 @@ public sealed class SavedProofTests : IAsyncLifetime
         string proof = await SaveProofsAsync();
         string good = await File.ReadAllTextAsync(proof);
         string wrong = good.Replace(good.Split('\n')[1], $"1 {new string('0', 128)}", StringComparison.Ordinal);
-        foreach (string damaged in (string[])["", good[..^9], wrong, good.Replace("\n1000 ", "\n999 ", StringComparison.Ordinal)])
+        string miscounted = good.Replace("\n1000 ", "\n999 ", StringComparison.Ordinal);
+        foreach (string damaged in (string[])["", good[..^9], new('\0', good.Length), wrong, miscounted])
         {
             await File.WriteAllTextAsync(proof, damaged);
             CliRun[] runs = await Task.WhenAll(RunAsync(Repeat), RunAsync(Repeat), RunAsync(Repeat));

@@ -38,7 +38,6 @@ public sealed class SumCheckTests : IDisposable
     [InlineData("HEX\nHEX \nHEX0  a\nHEX(a)\n \n # a", "", 1, 2, 3, 4, 5, 6)]
     [InlineData("SHA512 (a) = HEX\nSHA256 (a) HEX\nSHA256 (a) = HEX \nMD5 (a) = HEX", "", 1, 2, 3, 4)]
     [InlineData("\\HEX  a\\t\n\\HEX  a\\", "", 1, 2)]
-    [InlineData("HEX  a\0HEX  b\0", "", 1)]
     [InlineData("HEX  -", "", 1)]
     public void Lines_are_read_as_sha256sum_reads_them(string text, string names, params int[] malformed)
     {
@@ -56,11 +55,57 @@ public sealed class SumCheckTests : IDisposable
     [InlineData("utf-8")]
     [InlineData("utf-16")]
     [InlineData("utf-16BE")]
-    [InlineData("latin1")]
     public async Task A_list_may_be_saved_on_Windows(string encoding)
     {
         await File.WriteAllTextAsync(List, $"{Sum("café", 5)}\r\n{Sum("b", 5)}\r\n", Encoding.GetEncoding(encoding));
         Assert.Equal((0, "café: OK\nb: OK\n", ""), await CheckAsync("-i 5"));
+    }
+
+    [Theory]
+    [InlineData("utf-16", "utf-8", "line 2 was appended in another encoding")]
+    [InlineData("utf-8", "utf-16", "line 2 has a NUL byte")]
+    public async Task A_list_in_two_encodings_fails_whole(string first, string second, string cause)
+    {
+        await File.WriteAllLinesAsync(List, [Sum("a", 1)], Encoding.GetEncoding(first));
+        await File.AppendAllLinesAsync(List, [Sum("b", 1)], Encoding.GetEncoding(second));
+        (int code, string output, string errors) = await CheckAsync("-i 1 --ignore-missing");
+        Assert.Equal((1, ""), (code, output));
+        Assert.StartsWith($"jobnode: sums cannot be read as a list of sums: {cause}. ", errors);
+    }
+
+    /// <summary>The system would end the path at the NUL, and so check only the first file.</summary>
+    [Fact]
+    public async Task A_list_from_sha512sum_zero_fails_whole()
+    {
+        await File.WriteAllTextAsync(List, $"{Sum("a", 1)}\0{Sum("b", 1)}\0");
+        (int code, string output, string errors) = await CheckAsync("-i 1");
+        Assert.Equal((1, ""), (code, output));
+        Assert.Contains("line 1 has a NUL byte", errors);
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("--ignore-missing")]
+    public async Task A_missing_file_whose_name_is_not_UTF8_fails_and_names_the_remedy(string flags)
+    {
+        await File.WriteAllLinesAsync(List, [Sum("a", 1), Sum("café", 1)], Encoding.Latin1);
+        (int code, string output, string errors) = await CheckAsync($"-i 1 {flags}");
+        Assert.Equal(1, code);
+        Assert.Matches("^a: OK\ncaf.*: FAILED open or read\n$", output);
+        Assert.Contains("its name in the list is not UTF-8: save the list as UTF-8", errors);
+    }
+
+    [Theory]
+    [InlineData("\r", "")]
+    [InlineData("  \n", "")]
+    [InlineData("\t\r\n", "--ignore-missing")]
+    public async Task Line_ends_that_become_part_of_a_name_are_named_as_the_cause(string lineEnd, string flags)
+    {
+        Needs.Unix();
+        await File.WriteAllTextAsync(List, Sum("a", 1) + lineEnd + Sum("b", 1) + lineEnd);
+        (int code, _, string errors) = await CheckAsync($"-i 1 {flags}");
+        Assert.Equal(1, code);
+        Assert.EndsWith("remove the trailing blanks, and save the list with LF or CRLF line ends.\n", errors);
     }
 
     [Fact]
@@ -74,7 +119,7 @@ public sealed class SumCheckTests : IDisposable
 
     [Theory]
     [InlineData("utf-8", "", @"\")]
-    [InlineData("latin1", "", @"\")]
+    [InlineData("utf-16", "", @"\")]
     [InlineData("utf-8", @"\", @"\\")]
     public async Task Backslashes_are_separators_unless_a_file_has_that_name(string encoding, string prefix, string separator)
     {

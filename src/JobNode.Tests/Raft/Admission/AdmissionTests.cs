@@ -168,11 +168,11 @@ public sealed class AdmissionTests
 
         for (int oldest = 1; oldest <= endings.Length; oldest++)
         {
-            _leader.Propose(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1 << 20)!);
+            _leader.Propose(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1 << 20, _protocol)!);
             Assert.Equal(Enumerable.Range(oldest + 1, 5 - oldest), Ids);
         }
 
-        Assert.Null(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1));
+        Assert.Null(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1, _protocol));
     }
 
     [Theory]

@@ -86,9 +86,10 @@ public sealed class FileLimitTests : IDisposable
             limit => Assert.Contains($"| {limit.Noun} | {limit.Size} |", manual, StringComparison.Ordinal));
     }
 
+    /// <summary><see cref="TextFile"/> enforces the limits, and reads to the end only what it already holds in memory.</summary>
     [Fact]
     public void No_command_reads_a_whole_file_without_a_limit() => Assert.DoesNotContain(
         CheckedFolders.SelectMany(
             folder => Directory.GetFiles(Repository.PathOf($"src/JobNode/{folder}"), "*.cs", SearchOption.AllDirectories)),
-        file => UnlimitedReads.Any(File.ReadAllText(file).Contains));
+        file => Path.GetFileName(file) != "TextFile.cs" && UnlimitedReads.Any(File.ReadAllText(file).Contains));
 }

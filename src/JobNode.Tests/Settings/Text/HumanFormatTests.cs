@@ -31,6 +31,20 @@ public sealed class HumanFormatTests
     public void An_estimate_is_rounded_to_a_coarse_step(double seconds, string expected) =>
         Assert.Equal(expected, HumanFormat.Estimate(seconds));
 
+    [Theory]
+    [InlineData(0.99, "less than a second")]
+    [InlineData(1.05, "1 s")]
+    [InlineData(90, "90 s")]
+    [InlineData(179, "2 min")]
+    [InlineData(5399, "89 min")]
+    [InlineData(5400, "1.5 h")]
+    [InlineData(172_799, "47.9 h")]
+    [InlineData(2.99 * 86_400, "2 days")]
+    [InlineData(3 * 86_400, "3 days")]
+    [InlineData(1099.9 * 86_400, "1099 days")]
+    public void A_lower_bound_is_rounded_down(double seconds, string expected) =>
+        Assert.Equal(expected, HumanFormat.DurationFloor(seconds));
+
     [Fact]
     public void An_estimate_that_jitters_by_five_percent_shows_at_most_two_texts()
     {

@@ -42,7 +42,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             .WithTags("BatchEndpoint") // Generated clients name a class after it.
             .WithName("EnqueueMany")
             .WithSummary("Enqueue many jobs")
-            .WithDescription("Takes NDJSON with one job per line, or a form with one file per part. Responds in the same order.")
+            .WithDescription("Takes NDJSON with one job per line, or a form with one file per part. Responds in the same order, "
+                + "with a line for each job: its ID, or a problem.")
             .Produces<EnqueuedJob>(contentType: "application/x-ndjson");
 
     private static async Task EnqueueManyAsync(
@@ -58,8 +59,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
         JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.BulkQuery);
         PipeReader rawBody = http.Request.BodyReader;
         var memory = RequestMemory.Of(http);
-        await http.Request.ReserveDecodersAsync();
-        http.Request.Decompress();
+        await http.Request.DecodeBodyAsync(options);
         var response = new BulkResponseWriter(http, options, time);
         var request = new BulkEnqueueEndpoint(http, enqueuer, fields, response);
         try
@@ -70,6 +70,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             }
             else
             {
+                await MistakenBodies.CheckJobLinesAsync(http, options);
                 PipeReader body = await JobLineReader.ReadAsUtf8Async(http.Request, options);
                 var lines = new JobLineReader(
                     http, body, isDecoded: body != rawBody, enqueuer, fields, lanes, memory, options, time);
@@ -87,8 +88,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             throw;
         }
 
-        memory.Release();
-        await response.FinishAsync();
+        http.ReleaseMemory();
+        await response.FinishAsync(rawBody);
         await http.DrainBodyAsync(rawBody);
     }
 
@@ -195,6 +196,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     /// <summary>Enqueues the valid jobs, responds to each line, and returns the problems among them.</summary>
     private async Task<List<Problem>> SendAsync(JobLine[] chunk, Command[] commands)
     {
+        await response.WaitForBudgetAsync();
         Enqueued[] results;
         try
         {

@@ -3,6 +3,7 @@ using System.IO.Pipelines;
 using System.Text;
 using System.Text.Unicode;
 using JobNode.Api.Enqueuing;
+using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Jobs;
@@ -12,12 +13,19 @@ using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 namespace JobNode.Api.BulkEnqueue;
 
 /// <summary>Writes a line per job. It buffers them, because many clients send the whole body before they read anything.</summary>
+/// <remarks>
+/// All buffers share a budget. It is apart from the requests' allowance, because one client may fill its buffer for minutes.
+/// </remarks>
 internal sealed class BulkResponseWriter
 {
     /// <summary>The preference (RFC 7240) that adds each job's result to its line, if that is already known.</summary>
     public const string WithResults = "return=representation";
 
-    private const int ChunkBytes = 1 << 16;
+    /// <summary>The service key of the budget, a <see cref="MemoryAllowance"/>.</summary>
+    public const string Budget = "bulk_responses";
+
+    /// <summary>How much is sent at once. A buffer may hold as much without taking it from the budget.</summary>
+    private const int ChunkBytes = 32 << 10;
 
     private readonly HttpContext _http;
     private readonly TimeSpan _idleTimeout;
@@ -28,7 +36,14 @@ internal sealed class BulkResponseWriter
     private readonly bool _wantsResults;
     private readonly Pipe _buffer;
     private readonly Task _sending;
-    private long _bytesSent;
+    private readonly MemoryAllowance.Share _share;
+
+    /// <summary>Guards <see cref="_bufferedBytes"/>, and the calls that fit the share to it.</summary>
+    private readonly Lock _lock = new();
+    private long _bufferedBytes;
+
+    /// <summary>Whether the client has read or sent anything since the last check for a stall.</summary>
+    private volatile bool _hasProgressed;
 
     public BulkResponseWriter(HttpContext http, NodeOptions options, TimeProvider time)
     {
@@ -40,6 +55,7 @@ internal sealed class BulkResponseWriter
         http.Response.ContentType = _isArray ? "application/json" : "application/x-ndjson";
         _buffer = new Pipe(new PipeOptions(
             pauseWriterThreshold: options.MaxResponseBufferBytes, resumeWriterThreshold: options.MaxResponseBufferBytes / 2));
+        _share = http.RequestServices.GetRequiredKeyedService<MemoryAllowance>(Budget).CreateShare(isAnswer: true);
         _sending = SendAsync();
     }
 
@@ -72,32 +88,70 @@ internal sealed class BulkResponseWriter
     public void Write(Problem problem) => WriteLine(Encoding.UTF8.GetBytes(problem.ToJson(_http.Response)));
 
     /// <summary>Releases the lines so far, and waits while the buffer is full.</summary>
-    public async ValueTask FlushAsync() =>
+    public async ValueTask FlushAsync()
+    {
+        lock (_lock)
+        {
+            _bufferedBytes += _buffer.Writer.UnflushedBytes;
+        }
+
         await _buffer.Writer.FlushAsync(_http.RequestAborted).WithIdleTimeout(_http, _idleTimeout);
+    }
+
+    /// <summary>
+    /// Waits while the buffer exceeds its share of the budget. Call it before more jobs are enqueued: a request whose jobs were
+    /// all accepted must not end with an error.
+    /// </summary>
+    /// <exception cref="ProblemException">The budget is used up, and the client does not read.</exception>
+    public async ValueTask WaitForBudgetAsync()
+    {
+        try
+        {
+            while (BeginGrowing(out Task changed))
+            {
+                await changed.WaitAsync(RequestMemory.MaxWait, _time, _http.RequestAborted);
+            }
+        }
+        catch (TimeoutException)
+        {
+            // This ends the share's wait, which would hold up others.
+            Release(sentBytes: 0);
+            throw new ProblemException(Problems.Overloaded());
+        }
+    }
 
     /// <summary>Ends the response, and waits until it is sent.</summary>
-    public Task FinishAsync()
+    /// <param name="body">What is left of it is discarded meanwhile, or a client that is still sending would never read.</param>
+    public async Task FinishAsync(PipeReader body)
     {
         if (_isArray)
         {
             _buffer.Writer.Write(HasLines ? "]\n"u8 : "[]\n"u8);
         }
 
-        return CloseAsync();
+        Task closing = CloseAsync();
+        Task discarding = DiscardAsync(body, until: closing);
+        await closing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!discarding.IsCompleted)
+        {
+            body.CancelPendingRead();
+        }
+
+        // A broken body must not cost the client its IDs.
+        await discarding.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await closing;
     }
 
     /// <summary>Sends what has been written and nothing else, so that a request without lines can still fail.</summary>
     public async Task CloseAsync()
     {
+        using MemoryAllowance.Share share = _share;
         await _buffer.Writer.CompleteAsync();
-
-        // The client has finished sending, so it must now keep reading or time out.
-        bool isReading = true;
-        while (isReading && !_sending.IsCompleted)
+        _hasProgressed = true;
+        while (_hasProgressed && !_sending.IsCompleted)
         {
-            long sentBefore = _bytesSent;
+            _hasProgressed = false;
             await Task.WhenAny(_sending, Task.Delay(_idleTimeout, _time, _http.RequestAborted));
-            isReading = _bytesSent != sentBefore;
         }
 
         if (!_sending.IsCompleted)
@@ -106,6 +160,34 @@ internal sealed class BulkResponseWriter
         }
 
         await _sending;
+    }
+
+    /// <summary>Grows the share if the buffer exceeds it. The task ends once that is granted, or the client has read.</summary>
+    private bool BeginGrowing(out Task changed)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        bool isShort = _bufferedBytes > Math.Max(ChunkBytes, _share.Bytes);
+        changed = isShort ? _share.GrowAsync(_bufferedBytes) : Task.CompletedTask;
+        return isShort;
+    }
+
+    private void Release(long sentBytes)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        _bufferedBytes -= sentBytes;
+        _share.Resize(_bufferedBytes > ChunkBytes ? Math.Min(_bufferedBytes, _share.Bytes) : 0);
+        _hasProgressed = true;
+    }
+
+    private async Task DiscardAsync(PipeReader body, Task until)
+    {
+        ReadResult read = default;
+        while (!read.IsCompleted && !until.IsCompleted)
+        {
+            read = await body.ReadAsync();
+            body.AdvanceTo(read.Buffer.End);
+            _hasProgressed = true;
+        }
     }
 
     private void WriteLine(ReadOnlySpan<byte> line)
@@ -142,7 +224,7 @@ internal sealed class BulkResponseWriter
                     _http.Response.BodyWriter.Write(part.Span);
                 }
 
-                _bytesSent += chunk.Length;
+                Release(chunk.Length);
                 _buffer.Reader.AdvanceTo(chunk.End);
                 await _http.Response.BodyWriter.FlushAsync(_http.RequestAborted);
             }

@@ -58,6 +58,8 @@ internal sealed class JobFormReader(
                 continue;
             }
 
+            await MistakenBodies.CheckPartAsync(part, http, options);
+
             // The reservation doubles, so that a slow form waits only a few times.
             long places = BitOperations.RoundUpToPowerOf2((uint)_files.Count + 1);
             await memory.ReserveAsync(places * RequestMemory.BytesPerItem);

@@ -7,7 +7,6 @@ using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
 using JobNode.Settings;
-using Microsoft.Net.Http.Headers;
 
 namespace JobNode.Api.BulkEnqueue;
 
@@ -38,25 +37,26 @@ internal sealed class JobLineReader(
     private int _jobCount;
     private long _consumedBytes;
 
-    /// <summary>Transcodes UTF-16 (common on Windows) and UTF-32 bodies to UTF-8, with or without a byte order mark.</summary>
+    /// <summary>
+    /// Transcodes a body with a UTF-16 byte order mark, as PowerShell writes it. Any other is UTF-8, whatever its charset
+    /// parameter says: HTTP libraries add one by default, without encoding the body in it.
+    /// </summary>
     public static async Task<PipeReader> ReadAsUtf8Async(HttpRequest request, NodeOptions options)
     {
-        const int PrefixBytes = 4;
+        const int MarkBytes = 2;
         PipeReader body = request.BodyReader;
-        ReadResult read = await body.ReadAtLeastAsync(PrefixBytes).WithIdleTimeout(request.HttpContext, options.IdleTimeout);
-        byte[] prefix = read.Buffer.Slice(0, Math.Min(PrefixBytes, read.Buffer.Length)).ToArray();
+        ReadResult read = await body.ReceiveAsync(request.HttpContext, options.IdleTimeout, MarkBytes);
+        byte[] mark = read.Buffer.Slice(0, Math.Min(MarkBytes, read.Buffer.Length)).ToArray();
         body.AdvanceTo(read.Buffer.Start);
-        _ = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type);
-        Encoding encoding = prefix switch
+        if (mark is not ([0xff, 0xfe] or [0xfe, 0xff]))
         {
-            [0xff, 0xfe, 0, 0] or [not 0, 0, 0, 0] => Encoding.UTF32,
-            [0xff, 0xfe, ..] or [not 0, 0, ..] => Encoding.Unicode,
-            [0xfe, 0xff, ..] or [0, not 0, ..] => Encoding.BigEndianUnicode,
-            [0xef, 0xbb, 0xbf, ..] => Encoding.UTF8,
-            _ => type?.Encoding ?? Encoding.UTF8,
-        };
-        return encoding.CodePage == Encoding.UTF8.CodePage ? body
-            : PipeReader.Create(Encoding.CreateTranscodingStream(body.AsStream(), encoding, Encoding.UTF8));
+            return body;
+        }
+
+        // The default replacement, U+FFFD, would be hashed as part of a job's text.
+        var invalid = new DecoderReplacementFallback($"{JsonJobParser.Undecodable}");
+        var utf16 = Encoding.GetEncoding(mark[0] == 0xff ? "utf-16LE" : "utf-16BE", EncoderFallback.ExceptionFallback, invalid);
+        return PipeReader.Create(Encoding.CreateTranscodingStream(body.AsStream(), utf16, Encoding.UTF8));
     }
 
     /// <summary>Waits for at least one complete job, then hashes all that have arrived.</summary>
@@ -76,7 +76,7 @@ internal sealed class JobLineReader(
             ReadResult read;
             if (lines.Count == 0)
             {
-                read = await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout);
+                read = await body.ReceiveAsync(http, options.IdleTimeout);
                 firstAt = time.GetTimestamp();
             }
             else
@@ -123,13 +123,13 @@ internal sealed class JobLineReader(
     }
 
     /// <summary>
-    /// Waits for the memory of a long line. It takes the rest of a body whose length is known and moderate. Otherwise it grows in
-    /// steps, since most lines are far below the limit.
+    /// Waits for the memory of a long line: the rest of the body, up to the limit of a line. Lines that grew in steps would block
+    /// each other, and be refused late. A long body starts with one small step, since most lines are far below the limit.
     /// </summary>
     private ValueTask KeepIncompleteLineAsync(ReadOnlySequence<byte> start)
     {
         const int SmallStep = 1 << 20;
-        const int LargeStep = 8 << 20;
+        const int LongBodyBytes = 8 << 20;
         if (start.Length > MaxLineBytes)
         {
             body.AdvanceTo(start.End);
@@ -139,12 +139,7 @@ internal sealed class JobLineReader(
         }
 
         long restOfBody = !isDecoded && http.Request.ContentLength is { } length ? length - _consumedBytes : long.MaxValue;
-        long step = start.Length switch
-        {
-            < SmallStep when restOfBody > LargeStep => SmallStep,
-            < LargeStep => LargeStep,
-            _ => MaxLineBytes,
-        };
+        long step = start.Length < SmallStep && restOfBody > LongBodyBytes ? SmallStep : MaxLineBytes;
         return memory.KeepAsync(body, start, Math.Min(step, restOfBody));
     }
 
@@ -188,7 +183,7 @@ internal sealed class JobLineReader(
     {
         // Round up, because timers truncate to whole milliseconds.
         timeout = TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(timeout.TotalMilliseconds)));
-        Task<ReadResult> reading = body.ReadAsync().AsTask();
+        Task<ReadResult> reading = body.ReceiveAsync(http, options.IdleTimeout).AsTask();
         await ((Task)reading.WaitAsync(timeout, time)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!reading.IsCompleted)
         {

@@ -16,7 +16,7 @@ namespace JobNode.Api.Changes;
 
 /// <summary>
 /// Cancels, pauses, resumes or reprioritizes the unfinished jobs that match a <see cref="Selection"/>, on the leader. A dry run
-/// and the change itself find their jobs with the same scan.
+/// and the change itself find their jobs with the same scan. Cancelling a batch of secret jobs also erases the finished ones.
 /// </summary>
 internal sealed class BulkChanges(
     ReplicatedJobs jobs,
@@ -54,7 +54,13 @@ internal sealed class BulkChanges(
                 "Finished jobs cannot be changed: \"state\" must be pending, running, paused or superseded.");
         }
 
-        reader = reader with { Filter = reader.Filter with { State = JobState.Pending } };
+        bool erasesResults = change.Kind == ChangeKind.Cancel && reader.Filter is { State: JobState.None, Batches: { } batches }
+            && jobs.Read(tables => batches.Any(tables.SecretBatches.Contains));
+        if (!erasesResults)
+        {
+            reader = reader with { Filter = reader.Filter with { State = JobState.Pending } };
+        }
+
         Pause? rule = CreateRule(selection, reader.Filter, change);
         if (jobs.Read(tables => tables.LegacyRules.NeedsNames(reader.Filter.Clients, isRule: rule is not null)))
         {
@@ -63,9 +69,21 @@ internal sealed class BulkChanges(
 
         PauseLevel level =
             jobs.Read(tables => tables.LegacyRules.Restrict(change)).ByOperator ? PauseLevel.Operator : PauseLevel.Owner;
+        bool prefersOwnJobs = selection.Id is null && !allClients && Ownership.PrefersOwnJobs(http.Request);
+        bool isOfCaller = selection.Client == caller.Name;
+        DefaultNotice notice = default;
+        if (prefersOwnJobs && isOfCaller && !caller.IsConfined)
+        {
+            JobAction widened = ActionOf(change.Kind, selection with { Client = null }, allClients: true);
+            var ownJobs = new OwnJobsDefault(selection, change.Kind, Ownership.MayReachOthers(caller, widened), jobs, scans);
+            notice = await ownJobs.ExplainAsync(reader, hasRule: rule is not null, http.RequestAborted);
+        }
+
         var summary = new BulkSummary(selection, change, hasRule: rule is not null)
         {
-            IsWidened = selection is { Client: null, Id: null } && !allClients && Ownership.PrefersOwnJobs(http.Request),
+            IsOfCaller = isOfCaller,
+            Default = notice,
+            IsWidened = prefersOwnJobs && selection.Client is null,
         };
         if (isDryRun)
         {
@@ -188,18 +206,21 @@ internal sealed class BulkChanges(
     private Selection Authorize(HttpContext http, Selection selection, bool allClients, ChangeKind kind)
     {
         Caller caller = Caller.Of(http);
-        JobId[]? ids = selection.ParseIds();
-        bool namesJobs = ids is not null || (allClients && selection == new Selection { Batch = selection.Batch });
-        JobAction action = kind == ChangeKind.Cancel && namesJobs ? JobAction.CancelByName : JobAction.Change;
-        Ownership.AuthorizeEach(caller, action, ids ?? [], jobs);
+        JobAction action = ActionOf(kind, selection, allClients);
+        Ownership.AuthorizeEach(caller, action, selection.ParseIds() ?? [], jobs);
 
-        // A resume ignores the preference for the caller's own jobs if a pause rule covers all clients. A pause with that
-        // preference creates such a rule when the caller has no jobs yet, and the matching resume must be able to lift it.
-        UInt128 batch = selection.ParseBatch()?[^1] ?? 0;
-        bool liftsSharedPause = kind == ChangeKind.Resume && selection.Search is null
+        // A batch that was paused for all clients is resumed for all of them, or its pause of later jobs would stay.
+        bool liftsSharedPause = kind == ChangeKind.Resume && caller.IsOperator
+            && selection is { Search: null, IsSuperseded: false } && selection.ParseBatch() is [.., var batch]
             && jobs.Read(tables => tables.Pauses.HasRuleForAllClients(batch));
-        string? client = Ownership.Filter(http, jobs, selection, ignorePreference: allClients || liftsSharedPause);
+        string? client = Ownership.OfChange(http, selection, ignorePreference: allClients || liftsSharedPause);
         return selection with { Client = Ownership.Authorize(caller, action, client, allClients) };
+    }
+
+    private static JobAction ActionOf(ChangeKind kind, Selection selection, bool allClients)
+    {
+        bool namesJobs = selection.Id is not null || (allClients && selection == new Selection { Batch = selection.Batch });
+        return kind == ChangeKind.Cancel && namesJobs ? JobAction.CancelByName : JobAction.Change;
     }
 
     private sealed record Plan(JobReader Reader, Change Change, PauseLevel Level, Pause? Rule, BulkSummary Summary);

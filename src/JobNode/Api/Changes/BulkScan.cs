@@ -22,7 +22,10 @@ internal sealed class BulkScan(JobReader reader, Change change, PauseLevel level
 
     public PauseLevel Level => level;
 
-    public bool IsDone => _next is null && _moved.Count == 0;
+    /// <summary>Whether the scan only finds out if any job matches.</summary>
+    public bool EndsAtFirstMatch { get; init; }
+
+    public bool IsDone => (_next is null && _moved.Count == 0) || (EndsAtFirstMatch && Matched > 0);
 
     /// <summary>The later changes that contradict this one, whose jobs it must leave alone.</summary>
     public IReadOnlyList<BulkScan> Overriding => _overriding;

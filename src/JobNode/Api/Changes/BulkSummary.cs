@@ -19,7 +19,13 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
     /// <summary>Jobs that match now, but that the dry run did not count.</summary>
     public long LeftAlone { get; set; }
 
-    /// <summary>Whether the caller asked for its own jobs by default, but gets those of all clients.</summary>
+    /// <summary>Whether the selected client is the caller.</summary>
+    public bool IsOfCaller { get; init; }
+
+    /// <summary>What the caller should know if its own jobs were selected by default.</summary>
+    public DefaultNotice Default { get; init; }
+
+    /// <summary>Whether the caller prefers its own jobs, but lifts a batch's pause for all clients.</summary>
     public bool IsWidened { get; init; }
 
     /// <summary>Whether an earlier attempt may have changed jobs without counting them.</summary>
@@ -56,7 +62,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         List<string> sentences = [isDryRun ? $"{Subject(changed)} would be {Verb}." : $"{Subject(changed)} {Verb}."];
         if (changed == 0 && LeftAlone == 0)
         {
-            sentences.Add(ExplainNoMatch(jobs));
+            sentences.Add(Default.OnlyOthersMatch ? "Only other clients' jobs match." : ExplainNoMatch(jobs));
         }
 
         if (_pausedByOperator > 0)
@@ -69,13 +75,17 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
             sentences.Add($"The dry run did not count {HumanFormat.Count(LeftAlone, "newer job")}, so repeat the request.");
         }
 
-        bool pausesLaterJobs = hasRule && change.Kind == ChangeKind.Pause;
-        if (pausesLaterJobs)
+        if (hasRule && change.Kind == ChangeKind.Pause)
         {
             sentences.Add($"Jobs enqueued later {(isDryRun ? "would" : "will")} also be paused.");
         }
 
-        if (IsWidened && (changed > 0 || pausesLaterJobs))
+        if (Default.Advice is not null)
+        {
+            sentences.Add(Default.Advice);
+        }
+
+        if (IsWidened && changed > 0)
         {
             sentences.Add("This covers the jobs of all clients, not only yours.");
         }
@@ -112,6 +122,11 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         if (batches is not null)
         {
             return "The batch has only jobs of other clients.";
+        }
+
+        if (IsOfCaller)
+        {
+            return "You have no jobs.";
         }
 
         if (change.ByOperator && NearestNames.FindClient(jobs, client) is { } nearest)

@@ -50,7 +50,8 @@ internal static class ConfigEndpoints
                 stored ?? setting.Format(settings.Current),
                 stored is not null,
                 [.. overruled.Select(node => node.ApiAddress).Order()],
-                [.. overruled.Select(node => node.Name).Order()]);
+                [.. overruled.Select(node => node.Name).Order()],
+                KeepsLongJobs: setting.Retention == Retention.History && settings.Current.KeepsLongJobs);
         }
     }
 
@@ -109,12 +110,20 @@ internal static class ConfigEndpoints
         http.RequestServices.GetRequiredService<LeaderConfig>().AdoptIfCaughtUp();
         var settings = http.RequestServices.GetRequiredService<EffectiveSettings>();
         NodeOptions changed = settings.Preview(setting, text);
+        bool isHistory = retention == Retention.History;
         string words = retention.Describe(retention.Read(changed));
+        if (isHistory && changed.KeepsLongJobs && changed.Retention != retention.Never)
+        {
+            words += " Results of a billion iterations or more stay.";
+        }
+
         int jobs = http.RequestServices.GetRequiredService<RetentionSweeper>().CountExpired(retention, changed);
 
         // Warn of deletions if the retention becomes shorter. A new leader expires nothing until it knows the voters' retentions,
-        // so until then, any value that would delete jobs counts as shorter.
-        bool isShorter = retention.IsShorter(changed, than: settings.Current) || (settings.Resolved is null && jobs > 0);
+        // so until then, any value that would delete jobs counts as shorter. So does one that ends the keeping of long jobs.
+        bool reachesLongJobs = isHistory && settings.Current.KeepsLongJobs && !changed.KeepsLongJobs;
+        bool isShorter = retention.IsShorter(changed, than: settings.Current)
+            || (jobs > 0 && (settings.Resolved is null || reachesLongJobs));
         return isShorter
             ? new SettingPreview($"{words} That deletes {HumanFormat.Count(jobs, "job")} now.", jobs)
             : new SettingPreview(words, ExpiredJobs: null);

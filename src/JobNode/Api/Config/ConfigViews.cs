@@ -66,8 +66,14 @@ internal sealed record CertificateView(string Node, string ApiAddress, bool Memb
 /// <param name="Stored">Whether the value is stored, and so holds for all nodes. Otherwise each goes by its flag.</param>
 /// <param name="Overruled">The API addresses of the nodes whose flag says otherwise than the stored value.</param>
 /// <param name="OverruledNames">What messages call those nodes. Nodes before 0.29 omit this.</param>
+/// <param name="KeepsLongJobs">Whether this is the default retention, which spares the results of long jobs.</param>
 internal sealed record SettingView(
-    string Name, string Value, bool Stored, IReadOnlyList<string> Overruled, IReadOnlyList<string>? OverruledNames = null);
+    string Name,
+    string Value,
+    bool Stored,
+    IReadOnlyList<string> Overruled,
+    IReadOnlyList<string>? OverruledNames = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool KeepsLongJobs = false);
 
 /// <summary>What a change of a setting would do to the jobs.</summary>
 /// <param name="Detail">The effect in words; null unless the setting is a retention.</param>

@@ -1,6 +1,7 @@
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
+using JobNode.Client.Http;
 using JobNode.Membership.Config;
 using JobNode.Membership.Reports;
 using JobNode.Membership.Voters;
@@ -55,8 +56,10 @@ internal sealed class MemberRemoval(
         {
             // The suggested command names the node's ID as well as its address. From another machine, that address may lead to a
             // different node, which the ID keeps the command from stopping.
+            bool needsTls = options is { ApiTls: not null, ApiAlsoPlain: false };
+            string api = NodeAddress.ToArgument(node.Member.ApiAddress, needsTls ? "https" : "http");
             return Problems.MembershipRefused(
-                $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {node.Member.ApiAddress} "
+                $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {api} "
                 + $"{node.Member.Id}' on its machine.");
         }
 

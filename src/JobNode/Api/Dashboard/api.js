@@ -39,6 +39,12 @@ export class ApiError extends Error {
   get isFromOlderNode() { return this.type === "/problems/parameter-invalid" && this.message.startsWith("Unknown parameter"); }
 }
 
+/** Escapes an ID or a name for a URL's path, where it must not select another route. @param {string} text */
+export const segmentOf = text => {
+  if (text.trim() && text !== "." && text !== "..") return encodeURIComponent(text);
+  throw new ApiError(400, JSON.stringify({ detail: `“${text}” cannot be an ID or a name in the path of a URL.` }));
+};
+
 /**
  * @param {string} method
  * @param {string} path

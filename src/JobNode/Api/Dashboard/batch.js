@@ -6,6 +6,7 @@ import {
 } from "./batches.js";
 import { buttonsOf, byId, compact, el, formatTime, plural, reconcile, setText, setTitle } from "./common.js";
 import { hashTitleOf } from "./functions.js";
+import { isSuspect } from "./nodes.js";
 import { readJobs } from "./paging.js";
 import { describeExpired, describeLastRun, howToReplace, openResults, parse } from "./results.js";
 import { hrefOf } from "./route.js";
@@ -35,7 +36,8 @@ export const readOutline = async ({ batch, client }) => {
       [request("GET", `results?${query}`).then(parse), readJobs({ batch, client, sort: "-time" }, 1, () => true)]);
     return { ends: [...jobs, ...last.jobs], expired };
   } catch (error) {
-    if (!(error instanceof ApiError) || error.status !== 404) throw error;
+    // The batch is unknown, or its results are secret.
+    if (!(error instanceof ApiError) || ![403, 404].includes(error.status)) throw error;
     return { ends: [], expired: 0 };
   }
 };
@@ -70,11 +72,12 @@ const detailOf = batch => {
     unsent > 0 && `${compact(unsent)} not sent`,
     batch.pending > 0 && batch.senders.length === 0 && `${percentOf(batch)} of all iterations computed`,
     describeSenders(batch.senders.filter(sender => !sender.stopped)),
+    batch.secret && `The results belong to a time lock. If it was abandoned, run: jobnode cancel --batch ${batch.name}`,
   ].filter(Boolean).join(" · ") || "The downloads list the files in the order sent.";
 };
 
-/** @param {Batch} batch @param {number} expired */
-const showGaps = ({ name, part, cancelled, lastRun, senders }, expired) => {
+/** @param {Batch} batch @param {number} expired @param {Job[]} sample */
+const showGaps = ({ name, part, cancelled, lastRun, senders }, expired, sample) => {
   /** @type {{ text: string, href: string }[]} */
   const gaps = [];
   if (cancelled > 0) {
@@ -84,6 +87,9 @@ const showGaps = ({ name, part, cancelled, lastRun, senders }, expired) => {
     });
   }
   if (expired > 0) gaps.push({ text: `${describeExpired(expired)} ${howToReplace}`, href: "" });
+  if (sample.some(isSuspect)) {
+    gaps.push({ text: "Results from before a node was quarantined may be wrong. Send the files to a new batch.", href: "" });
+  }
   if (lastRun && senders.length === 0) gaps.push({ text: describeLastRun(lastRun), href: "" });
   reconcile(byId("batch-gaps"), gaps, gap => gap.text + gap.href, ({ text, href }) =>
     el("li", {}, el("p", {}, text), href && el("a", { href }, "Show cancelled jobs")));
@@ -109,7 +115,7 @@ export const showBatch = (page, batch, expired, sample) => {
   bar.value = batch.progress;
   setText(byId("batch-detail"), detailOf(batch));
   showIncomplete(byId("batch-incomplete"), [batch]);
-  showGaps(batch, Math.max(expired, batch.expired));
+  showGaps(batch, Math.max(expired, batch.expired), sample);
 
   sums.disabled = resultsOf(batch) === 0;
   sums.classList.toggle("primary", !isUnfinished(batch));

@@ -1,5 +1,5 @@
 // Batches: reading them, their table rows, and their actions.
-import { ApiError, mayChange, mayOnlyCancel, ownersOf, request } from "./api.js";
+import { ApiError, caller, mayChange, mayChangeOthers, mayOnlyCancel, ownersOf, request, segmentOf } from "./api.js";
 import { isolatePlain } from "./bidi.js";
 import { bind, compact, el, formatTime, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
@@ -30,6 +30,7 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
  * @property {number} [superseded] jobs that no other figure counts
  * @property {import("./results.js").LastRun} [lastRun]
  * @property {string | null} enqueuedAt
+ * @property {boolean} [secret] whether its jobs belong to a time lock
  */
 
 const maxClientLinks = 5;
@@ -84,7 +85,7 @@ export const readBatches = async (part, search = "") => {
 export const readBatch = async (name, part) => {
   if (name === "." || name === "..") return readPages(part, { search: name }); // a URL path cannot hold these
   try {
-    const path = `batches/${encodeURIComponent(name)}?${new URLSearchParams(part ? { client: part } : {})}`;
+    const path = `batches/${segmentOf(name)}?${new URLSearchParams(part ? { client: part } : {})}`;
     return { batches: [/** @type {Batch} */ ({ ...JSON.parse(await request("GET", path)), part })], hasMore: false };
   } catch (error) {
     if (!(error instanceof ApiError) || error.type !== "/problems/batch-unknown") throw error;
@@ -97,11 +98,11 @@ export const tooManyBatches = "There are too many batches to list them all. Unfi
 /** @param {{ pending: number, completed: number, pulled: number, cancelled: number, expired?: number }} batch */
 export const sizeOf = batch => batch.pending + batch.completed + batch.pulled + batch.cancelled + (batch.expired ?? 0);
 
-/** @param {Batch} batch */
-export const resultsOf = batch => batch.completed + batch.pulled;
+/** Those that can be downloaded. @param {Batch} batch */
+export const resultsOf = batch => batch.secret ? 0 : batch.completed + batch.pulled;
 
 /** Expired results were completed too. @param {Batch} batch */
-const completedIn = batch => resultsOf(batch) + batch.expired;
+const completedIn = batch => batch.completed + batch.pulled + batch.expired;
 
 /** The jobs that it will have: those that it has, or the files that its senders announced. @param {Batch} batch */
 export const expectedOf = batch => Math.max(sizeOf(batch), announcedOf(batch));
@@ -173,10 +174,17 @@ export const applies = (action, { pending, paused = 0 }) => {
 export const isOffered = (action, batch) =>
   applies(action, batch) && (isChangeable(batch) || (action === "cancel" && mayOnlyCancel(batch)));
 
+/**
+ * Selects whose jobs a resume of a batch covers. It also lifts a pause on future jobs, unless it names a narrower selection than
+ * the pause did. So if the batch has one owner, who is not the caller, it covers all clients.
+ * @param {string | undefined} part the client that the user has chosen @param {string} owner empty if the batch is shared
+ */
+export const resumeScopeOf = (part, owner) =>
+  !part && owner && owner !== caller.name && mayChangeOthers() ? { allClients: "true" } : { client: part };
+
 /** Selects the jobs of a batch that an action changes. @param {Action} action @param {Batch} batch */
 const filterOf = (action, batch) => {
-  // Resuming also lifts a pause on the batch's future jobs, unless it names a narrower selection than the pause did.
-  if (action === "resume") return { batch: batch.name, client: batch.part };
+  if (action === "resume") return { batch: batch.name, ...resumeScopeOf(batch.part, clientOf(batch)) };
   if (mayOnlyCancel(batch)) return { batch: batch.name, allClients: "true" }; // the node allows this with no other filter
   return { state: "pending", batch: batch.name, client: clientOf(batch) };
 };

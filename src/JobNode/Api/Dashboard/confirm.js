@@ -1,5 +1,5 @@
 // The confirmation dialog. A bulk action shows the result of a dry run, and then changes only the jobs that it counted.
-import { ApiError, caller, exchange, mayChangeOthers, ownersOf, ownNames, request } from "./api.js";
+import { ApiError, caller, exchange, mayChangeOthers, ownersOf, ownNames, request, segmentOf } from "./api.js";
 import { byId, el, listOf, nameOrId, newKey, plural, setMessage, setText, toast } from "./common.js";
 
 /**
@@ -16,7 +16,6 @@ import { byId, el, listOf, nameOrId, newKey, plural, setMessage, setText, toast 
 
 const dialog = byId("confirm-dialog", HTMLDialogElement), confirmButton = byId("confirm-yes", HTMLButtonElement);
 const priority = byId("new-priority", HTMLInputElement), others = byId("confirm-others", HTMLInputElement);
-const preferOwn = { Prefer: "own-jobs" };
 let generation = 0; // identifies the current dialog and dry run, so that stale responses are ignored
 
 /** @param {...string} lines */
@@ -77,7 +76,7 @@ export const warnOfOthers = owners => {
 
 /** @param {Job} job */
 export const cancelJob = job => confirmRequest({
-  title: "Cancel this job?", button: "Cancel job", method: "DELETE", path: `jobs/${job.id}`,
+  title: "Cancel this job?", button: "Cancel job", method: "DELETE", path: `jobs/${segmentOf(job.id)}`,
   lines: [`The progress of ${nameOrId(job)} will be lost.`, warnOfOthers(ownersOf(job))],
 }, `${nameOrId(job)} was cancelled.`);
 
@@ -104,19 +103,30 @@ const actions = {
   cancel: { title: "Cancel these jobs?", verb: "Cancel", effect: "Their progress will be lost. Existing results are kept." },
 };
 
+/** @param {Filter} filter @returns {Record<string, string>} */
+const preferenceOf = filter => filter.client ? {} : { Prefer: "own-jobs" };
+
+/** The node advises a flag, for which this dialog has a checkbox. @param {string} detail */
+const withoutFlag = detail => detail.replace(/ To include other clients' jobs, [^.]*--all-clients[^.]*\.$/, "");
+
 /** @param {Action} action @param {Filter} filter @returns {Promise<DryRun>} */
 const dryRun = async (action, filter) => {
   const query = new URLSearchParams(Object.entries(filter).filter(([, value]) => value));
   if (action === "priority") query.set("priority", priority.value);
   if (others.checked && !filter.client) query.set("allClients", "true");
-  const response = await exchange("POST", `jobs/${action}?${query}&dryRun=true`, preferOwn);
-  const { jobs, detail, dryRunId } = JSON.parse(response.text);
-  if (dryRunId) query.set("dryRunId", dryRunId);
-  return { filter, path: `jobs/${action}?${query}`, jobs, detail, isOwnOnly: response.headers.has("Preference-Applied") };
+  try {
+    const response = await exchange("POST", `jobs/${action}?${query}&dryRun=true`, preferenceOf(filter));
+    const { jobs, detail, dryRunId } = JSON.parse(response.text);
+    if (dryRunId) query.set("dryRunId", dryRunId);
+    return { filter, path: `jobs/${action}?${query}`, jobs, detail, isOwnOnly: response.headers.has("Preference-Applied") };
+  } catch (error) {
+    if (!(error instanceof ApiError) || error.type !== "/problems/jobs-of-others") throw error;
+    return { filter, path: "", jobs: 0, detail: error.message, isOwnOnly: true };
+  }
 };
 
 /**
- * Confirms and applies a bulk action. A filter without `client` or `id` selects the caller's own jobs, if there are any.
+ * Confirms and applies a bulk action. A filter without `client` or `id` selects the caller's own jobs.
  * @param {Action} action
  * @param {Filter[]} filters each is one request
  * @param {string} [remark]
@@ -146,7 +156,7 @@ export const confirmBulk = (action, filters, remark = "", reword = String) => {
       const isEverybody = mayChangeOthers() && planned.some(run => !run.isOwnOnly && !run.filter.client && !run.filter.id);
       const consequences = jobs > 0 ? [effect, remark] : ["", ""];
       const scopeNote = isEverybody ? "This applies to the jobs of all clients." : "";
-      showMessage(...runs.map(run => reword(run.detail)), ...consequences, scopeNote);
+      showMessage(...runs.map(run => reword(withoutFlag(run.detail))), ...consequences, scopeNote);
       byId("confirm-scope").hidden = !others.checked && !(mayChangeOthers() && runs.some(run => run.isOwnOnly));
       setText(confirmButton, `${verb} ${plural(jobs, "job")}`);
       confirmButton.disabled = jobs === 0;
@@ -164,7 +174,8 @@ export const confirmBulk = (action, filters, remark = "", reword = String) => {
       // A change leaves the list once it has succeeded, so that a retry continues with the one that failed.
       while (confirmed.length > 0) {
         const [{ path, filter }] = confirmed;
-        outcomes.push(JSON.parse(await request("POST", path, { ...preferOwn, "Idempotency-Key": key })).detail);
+        const { detail } = JSON.parse(await request("POST", path, { ...preferenceOf(filter), "Idempotency-Key": key }));
+        outcomes.push(withoutFlag(detail));
         remaining = remaining.filter(each => each !== filter);
         confirmed.shift();
       }

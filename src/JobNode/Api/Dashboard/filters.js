@@ -1,6 +1,6 @@
 // The filters of a list: the client menu, the batches that a search finds, and the actions on all jobs that match.
 import { ApiError, caller, mayChange, ownersOf, request } from "./api.js";
-import { clientOf } from "./batches.js";
+import { clientOf, resumeScopeOf } from "./batches.js";
 import { buttonsOf, byId, el, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
 import { hrefOf, navigate } from "./route.js";
@@ -79,8 +79,8 @@ export const showChanges = ({ view, batch: name, client, search }, jobs, hasMore
   const whose = client || (batch ? clientOf(batch) : "");
   for (const button of buttons) {
     const action = /** @type {import("./confirm.js").Action} */ (button.dataset.action);
-    // Resuming also lifts a pause on future jobs, unless it names a narrower selection than the pause did.
-    const filter = action === "resume" && (name || client) && state !== "superseded" ? { batch: name, client, search }
+    const filter = action === "resume" && (name || client) && state !== "superseded"
+      ? { batch: name, search, ...resumeScopeOf(client, whose) }
       : { state, batch: name, client: whose, search };
     button.hidden = (action === "pause" && !canPause) || (action === "resume" && !canResume);
     button.onclick = () => confirmBulk(action, [filter], warnOfOthers([whose]));

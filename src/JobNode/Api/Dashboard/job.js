@@ -2,7 +2,7 @@
 import { cancelJob, changeJobs, warnOfOthers } from "./confirm.js";
 import { bind, byId, copy, duration, el, formatTime, reconcile, setText, setTitle, shortId, showFacts } from "./common.js";
 import { hashTitleOf } from "./functions.js";
-import { ApiError, mayChange, ownersOf, request, whyMissing } from "./api.js";
+import { ApiError, mayChange, ownersOf, request, segmentOf, whyMissing } from "./api.js";
 import { about, steady, timeLeft } from "./estimate.js";
 import { maxPageSize, readJobs } from "./paging.js";
 import { hrefOf, navigate, route } from "./route.js";
@@ -34,7 +34,7 @@ export const showJob = async id => {
   try {
     if (/^[0-9a-f-]{6,35}$/i.test(id)) return await expand(id);
     /** @type {Job} */
-    const job = JSON.parse(await request("GET", `jobs/${encodeURIComponent(id)}`));
+    const job = JSON.parse(await request("GET", `jobs/${segmentOf(id)}`));
     if (route().id === id) render(job);
     await showHistory(id);
   } catch (error) {
@@ -57,7 +57,7 @@ const showHistory = async id => {
   /** @type {{ time: string, text: string }[]} */
   let steps = [];
   try {
-    steps = JSON.parse(await request("GET", `jobs/${encodeURIComponent(id)}/history`));
+    steps = JSON.parse(await request("GET", `jobs/${segmentOf(id)}/history`));
   } catch (error) {
     // The job is shown without its history.
     if (!(error instanceof ApiError)) throw error;
@@ -124,6 +124,6 @@ const render = job => {
   setText(byId("show-proof"), job.result ? "Show proof" : "Show proof so far");
   byId("check-result").onclick = () => openVerify(job);
   byId("show-proof").onclick = job.result
-    ? () => showText(`Proof of ${name}`, `jobs/${job.id}/proof`, `${job.id}.proof`)
-    : () => showText(`Proof of ${name} so far`, `jobs/${job.id}/proof?partial=true`, `${job.id}.partial.proof`);
+    ? () => showText(`Proof of ${name}`, `jobs/${segmentOf(job.id)}/proof`, `${job.id}.proof`)
+    : () => showText(`Proof of ${name} so far`, `jobs/${segmentOf(job.id)}/proof?partial=true`, `${job.id}.partial.proof`);
 };

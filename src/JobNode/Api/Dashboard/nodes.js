@@ -1,5 +1,6 @@
 // The node list: a card per node, or compact rows, collapsed to the first few, in large clusters and on narrow screens. A
 // card opens the node's details and actions.
+import { segmentOf } from "./api.js";
 import { bind, buttonsOf, byId, compact, el, plural, reconcile, setText, showFacts, withLinks } from "./common.js";
 import { confirmRequest } from "./confirm.js";
 
@@ -130,6 +131,35 @@ const makeNode = ({ address }) => {
   });
 };
 
+/** @param {string} name @param {string} id @returns {Parameters<typeof confirmRequest>[0]} */
+const releaseOf = (name, id) => ({
+  title: `Release ${name} from quarantine?`, button: "Release", method: "POST", path: `members/${segmentOf(id)}/release`,
+  lines: [
+    "It has computed wrong results, and will get jobs again if it runs. Test its memory first.",
+    "Lists with results from before the quarantine will count as complete again.",
+  ],
+});
+
+/** @typedef {{ node: string, since: string }} Quarantine */
+
+/** @type {Quarantine[]} */
+let quarantines = [];
+
+/** Whether a result predates a quarantine, and so makes its list incomplete. @param {import("./common.js").Job} job */
+export const isSuspect = ({ result, iterations, completedAt }) =>
+  Boolean(result) && iterations > 1 && quarantines.some(({ since }) => String(completedAt) <= since);
+
+/** Lists the quarantined nodes that have no card, because they have left. @param {Quarantine[]} all */
+export const showQuarantines = all => {
+  quarantines = all;
+  const departed = quarantines.map(each => each.node).filter(id => !nodes.some(node => node.id === id));
+  reconcile(byId("departed"), departed, String, id => {
+    const onclick = () => confirmRequest(releaseOf(id, id));
+    return el("li", {}, `Node ${id} has left, but is still quarantined, so lists with earlier results are incomplete. `,
+      el("button", { type: "button", className: "link", "data-needs": "admin", onclick }, "Release"));
+  });
+};
+
 /** POST /drain stops the node that answers, and behind a load balancer that could be any. @param {Node} node */
 const isSureToAnswer = node => node.address === localAddress && (nodes.length === 1 || node.apiAddress === location.host);
 
@@ -139,16 +169,13 @@ const isSureToAnswer = node => node.address === localAddress && (nodes.length ==
  * @returns {Record<string, false | Parameters<typeof confirmRequest>[0]>}
  */
 const actionsOf = node => {
-  const name = nameOf(node), member = encodeURIComponent(node.id || node.address);
+  const name = nameOf(node), member = segmentOf(node.id || node.address);
   return {
     transfer: node.role === "voter" && stateOf(node) === "" && {
       title: `Make ${name} the leader?`, button: "Make leader", isHarmless: true, method: "POST", path: `transfer?to=${member}`,
       lines: ["Requests are delayed for a moment. Running jobs continue."],
     },
-    release: node.quarantine !== null && {
-      title: `Release ${name} from quarantine?`, button: "Release", method: "POST", path: `members/${member}/release`,
-      lines: ["It has computed wrong results, and will get jobs again. Test its memory first."],
-    },
+    release: node.quarantine !== null && releaseOf(name, node.id),
     drain: node.alive && !node.draining && isSureToAnswer(node) && {
       title: `Drain ${name}?`, button: "Drain", method: "POST", path: "drain",
       lines: ["It hands over its work and stops, and so does this page. Only its machine can start it again.", lossOf(node)],
@@ -192,11 +219,10 @@ const showDetails = () => {
   ]);
   link.hidden = !isOffered(node) || isSureToAnswer(node);
   link.href = `${location.protocol}//${node.apiAddress}/`;
-  const scheme = location.protocol === "https:" ? "https://" : "";
   byId("node-drain-hint").hidden = !node.alive || !node.apiAddress || node.computeOnly || isSureToAnswer(node);
   setText(byId("node-drain-way"), link.hidden ? "run this on its machine:" : "use its own page, or");
   // With the ID, the command stops no other node, wherever it is pasted.
-  setText(byId("node-command"), `jobnode drain --node ${scheme}${node.apiAddress} ${node.id}`);
+  setText(byId("node-command"), `jobnode drain --node ${location.protocol}//${node.apiAddress} ${node.id}`);
   for (const button of buttonsOf(dialog, "[data-action]")) {
     const action = actions[button.dataset.action ?? ""];
     button.hidden = !action;

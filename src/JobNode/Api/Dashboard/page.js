@@ -9,7 +9,7 @@ import { steady } from "./estimate.js";
 import "./focus.js";
 import { pollHistory } from "./history.js";
 import { pollJobs, showCounts } from "./jobs.js";
-import { downLabel, isOffered, nameOf, showNodes } from "./nodes.js";
+import { downLabel, isOffered, nameOf, showNodes, showQuarantines } from "./nodes.js";
 import "./sections.js";
 import { isDefaultList, onRoute, route, sectionOf, setDefaultView } from "./route.js";
 import { isSender } from "./send.js";
@@ -31,6 +31,7 @@ import "./work.js";
  * @property {{ address: string, apiAddress: string }} node
  * @property {string | null} leader
  * @property {Node[]} nodes
+ * @property {import("./nodes.js").Quarantine[] | null} [quarantines]
  * @property {import("./jobs.js").Counts & { lastKnown: boolean }} queue
  * @property {number} iterationsPerSecondNow
  * @property {number | null} etaSeconds
@@ -148,6 +149,7 @@ const show = () => {
   sample(rate);
   showCounts(status.queue);
   showNodes(status.nodes, status.node.address, status.verdict.health === "down");
+  showQuarantines(status.quarantines ?? []);
   showWelcome();
 };
 

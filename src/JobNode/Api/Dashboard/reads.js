@@ -1,6 +1,23 @@
-// The queue for reads that may be slow. A browser has six connections to a node, and the status must always find a free one.
+// The queue for reads that may be slow. All tabs of a browser share six connections to a node, and uploads and the status must
+// always find a free one.
 
 const maxInFlight = 3;
+
+/**
+ * Starts a read once this tab holds any of the locks that all tabs share. Only a secure context has locks.
+ * @param {() => Promise<string>} read
+ * @returns {Promise<string>}
+ */
+const readWithLock = read => !isSecureContext ? read() : new Promise((resolve, reject) => {
+  let isStarted = false;
+  for (let lock = 0; lock < maxInFlight; lock++) {
+    navigator.locks.request(`jobnode-read-${lock}`, async () => {
+      if (isStarted) return;
+      isStarted = true;
+      resolve(await read());
+    }).catch(reject);
+  }
+});
 
 /** The paths that are being read. @type {Set<string>} */
 const inFlight = new Set();
@@ -26,7 +43,7 @@ export const queueRead = (path, read) => {
   const shared = waiting.get(path);
   if (shared) return shared.body;
   let start = () => {};
-  const body = new Promise(resolve => { start = () => resolve(null); }).then(read).finally(() => {
+  const body = new Promise(resolve => { start = () => resolve(null); }).then(() => readWithLock(read)).finally(() => {
     inFlight.delete(path);
     startReads();
   });

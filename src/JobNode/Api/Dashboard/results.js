@@ -16,6 +16,7 @@ import { describeSenders, howToFinish } from "./senders.js";
  * @property {import("./senders.js").Sender[]} [senders]
  * @property {boolean | null} [complete] the node's verdict on a batch; nodes up to 0.17 give none
  * @property {boolean} [changed] whether the list changed between two pages, in which case its sender is a placeholder
+ * @property {string} [suspect] why results from before a quarantine make the list incomplete
  * @property {boolean} [mixed] whether the list has several runs
  * @property {LastRun} [lastRun]
  * @property {number} [collected] the expired results of earlier lists, which this one does not need
@@ -165,7 +166,7 @@ export const describeExpired = jobs => `${plural(jobs, "job has", "jobs have")} 
 export const howToReplace = "To complete the list, send the folder again in the same way. Without a folder, use a new batch.";
 
 /** Says what a batch's listing lacks. @param {Listing} listing */
-const gapsOf = ({ jobs, expired = 0, senders = [], complete, changed }) => {
+const gapsOf = ({ jobs, expired = 0, senders = [], suspect, complete, changed }) => {
   const unfinished = jobs.filter(job => !job.result && job.state !== "cancelled");
   const cancelled = jobs.filter(job => job.state === "cancelled");
   const advice = senders.some(sender => sender.stopped) ? howToFinish : "";
@@ -176,6 +177,7 @@ const gapsOf = ({ jobs, expired = 0, senders = [], complete, changed }) => {
   gaps.push(...nameList(`${plural(cancelled.length, "job was", "jobs were")} cancelled`, namesOf(cancelled)));
   if (expired > 0) gaps.push(el("p", {}, describeExpired(expired)));
   if (cancelled.length + expired > 0) gaps.push(el("p", {}, howToReplace));
+  if (suspect) gaps.push(el("p", {}, suspect));
   if (gaps.length === 0 && complete === false) gaps.push(el("p", {}, "The batch changed while it was read: download it again."));
   return gaps;
 };

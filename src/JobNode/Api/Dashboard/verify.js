@@ -1,7 +1,7 @@
 // Verifies a result in the browser, without trusting the cluster. With a proof, the pieces are checked on all cores.
 import { byId, setText } from "./common.js";
 import { hashTitleOf } from "./functions.js";
-import { ApiError, request } from "./api.js";
+import { ApiError, request, segmentOf } from "./api.js";
 import { timeLeft } from "./estimate.js";
 
 /**
@@ -57,7 +57,7 @@ const newWorker = () => {
  */
 const readProof = async job => {
   try {
-    const lines = (await request("GET", `jobs/${job.id}/proof`)).trim().split("\n").slice(1);
+    const lines = (await request("GET", `jobs/${segmentOf(job.id)}/proof`)).trim().split("\n").slice(1);
     const points = lines.map(line => line.trim().split(" ")).map(([position, digest = ""]) => ({ position: +position, digest }));
     const isWellFormed = points.every(({ position, digest }, i) => /^[0-9a-f]+$/.test(digest)
       && digest.length === job.result?.length && Number.isInteger(position)

@@ -56,7 +56,8 @@ internal static class BatchResults
         string name = id is null ? Query.RequireBatch(batch) : Query.ParseBatch(batch);
         int count = Query.ParseLimit(limit, defaultLimit: 1000, Limits.MaxJobsPerCommand);
         (PageCursor? from, long? results) = ParseCursor(cursor);
-        Selection selection = new Selection { Batch = batch, Client = client, Id = id }.WithOwner(http, jobs);
+        var secretKey = SecretKey.Of(http.Request);
+        Selection selection = new Selection { Batch = batch, Client = client, Id = id }.WithOwnerOrKey(http, jobs, secretKey);
         UInt128[] keys = selection.ParseBatch() ?? [];
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order: null, http.RequestAborted);
         bool isWholeBatch = id is null;
@@ -78,12 +79,18 @@ internal static class BatchResults
                 CountByPart(tables, keys, selection.Client),
                 keys.Aggregate(default(ListCounts), (sum, key) => sum + tables.Lists.Count(key, selection.Client)),
                 leases.Of(tables, batchKey, selection.Client),
+                Quarantines: next is null ? [.. tables.Quarantines.All] : [],
                 IsMixed: next is null && isWholeBatch && OldReaders.IsMixed(tables, batchKey, selection.Client));
         });
         bool isBatchUnknown = keys.Length > 0 && page.JobsByPart.Length == 0 && page.Senders.Length == 0;
         if (isBatchUnknown)
         {
             return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, selection.Client));
+        }
+
+        if (secretKey is null && page.Jobs.Exists(each => each.Job.IsSecret))
+        {
+            return Problems.Forbidden("These jobs belong to a time lock: only its command can read their results.");
         }
 
         List<ListedResult> views = page.Jobs.ConvertAll(each => ToView(each.Job, each.Name));
@@ -97,13 +104,19 @@ internal static class BatchResults
             Mixed: page.IsMixed ? true : null,
             LastRun: isWholeBatch ? page.Counts.ToLastRunView() : null,
             Collected: isWholeBatch ? page.Counts.Collected : 0);
+        if (page.Quarantines.Length > 0)
+        {
+            string? suspect = await SuspectResults.DescribeAsync(jobs, reader, page.Quarantines, http.RequestAborted);
+            response = response with { Quarantined = page.Quarantines.Length, Suspect = suspect };
+        }
+
         bool canJudgeCompleteness = page.Next is null && isWholeBatch && results is not null;
         if (!canJudgeCompleteness)
         {
             return new JsonResponse(response);
         }
 
-        bool hasGaps = results < 0 || response.Expired > 0 || page.Senders.Length > 0;
+        bool hasGaps = results < 0 || response.Expired > 0 || page.Senders.Length > 0 || response.Suspect is not null;
         if (hasGaps)
         {
             return new JsonResponse(response with { Complete = false });
@@ -171,5 +184,6 @@ internal static class BatchResults
         int[] JobsByPart,
         ListCounts Counts,
         Sender[] Senders,
+        Quarantine[] Quarantines,
         bool IsMixed);
 }

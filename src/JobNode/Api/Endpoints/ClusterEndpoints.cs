@@ -33,7 +33,7 @@ internal static class ClusterEndpoints
     public static void MapCluster(this IEndpointRouteBuilder routes)
     {
         routes.MapGet("/status", async (HttpContext http, StatusView status) =>
-                new JsonResponse(await status.DescribeAllAsync(http.RequestAborted)))
+                new JsonResponse(await status.DescribeToAsync(Caller.Of(http), http.RequestAborted)))
             .Allow(Audience.Client)
             .ServeOnOverflow()
             .WithName("ReadStatus")

@@ -48,7 +48,8 @@ internal static class EventsEndpoint
         .Allow(Audience.Client)
         .WithName("ReadEvents")
         .WithSummary("Get recent cluster events and load history")
-        .WithDescription("Works on any node, even without a leader. Use last=12h to get only the last twelve hours.")
+        .WithDescription("Works on any node, even without a leader. Use last=12h to get only the last twelve hours. A request "
+            + "whose Accept header names text/event-stream gets the status as server-sent events instead.")
         .Produces<EventHistoryView>();
 
     private static async Task<IResult> ReadAsync(
@@ -76,7 +77,8 @@ internal static class EventsEndpoint
         }
 
         EventHistoryData data = history.Read(sinceMs);
-        return new JsonResponse(new EventHistoryView([.. data.Events.Select(ToView)], [.. data.Minutes.Select(ToView)]));
+        IEnumerable<HistoryEvent> events = data.Events.Where(entry => EventHistory.IsVisibleTo(Caller.Of(http), entry));
+        return new JsonResponse(new EventHistoryView([.. events.Select(ToView)], [.. data.Minutes.Select(ToView)]));
     }
 
     private static TimeSpan ParseWindow(string last)

@@ -41,9 +41,7 @@ internal static class JobEndpoints
             .WithMetadata(JobField.ParametersOf(Places.Query))
             .WithName("Enqueue")
             .WithSummary("Enqueue a job")
-            .WithDescription("Responds once a majority of the voters has the job on disk. The body is hashed as it streams in. "
-                + "A generated client should pass the bare file where it can: some send a form's object as text or JSON, and "
-                + "the node would hash that.")
+            .WithDescription("Responds once a majority of the voters has the job on disk. The body is hashed as it streams in.")
             .Produces<EnqueuedJob>();
         routes.MapDelete("/jobs/{id}", CancelAsync).RequireScope("enqueue", needsToken: true)
             .WithName("CancelJob")
@@ -67,8 +65,7 @@ internal static class JobEndpoints
         reads.MapGet("/batches", ListBatchesAsync)
             .WithName("ListBatches")
             .WithSummary("List batches")
-            .WithDescription("With any parameter but client, returns a page instead: an object with batches and nextCursor, "
-                + "although the schema is an array.")
+            .WithDescription("With any parameter but client, returns a page instead of an array.")
             .Produces<List<BatchView>>();
         reads.MapGet(
                 "/batches/{name}",
@@ -118,8 +115,6 @@ internal static class JobEndpoints
         }
 
         await backpressure.CheckSingleJobAsync(http.RequestAborted);
-        await http.Request.ReserveDecodersAsync();
-        http.Request.Decompress();
         (UploadDigest digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
         if (mayBeForm)
         {
@@ -214,8 +209,9 @@ internal static class JobEndpoints
         const int MaxScanned = 1_000_000;
         int count = Query.ParseLimit(limit);
         PageCursor? from = Query.ParseCursor(cursor);
+        var key = SecretKey.Of(http.Request);
         Selection selection = new Selection { State = state, Batch = batch, Search = search, Client = client, Id = id }
-            .WithOwner(http, jobs);
+            .WithOwnerOrKey(http, jobs, key);
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order, http.RequestAborted);
         if (id is null)
         {
@@ -231,7 +227,7 @@ internal static class JobEndpoints
             next = jobs.Read(tables =>
             {
                 (List<JobRecord> page, PageCursor? nextCursor) = reader.Read(tables, count - found.Count, next.Value);
-                found.AddRange(page.Select(job => WithLabels(tables, job)));
+                found.AddRange(page.Select(job => WithLabels(tables, job, key)));
                 return nextCursor;
             });
         }
@@ -253,6 +249,7 @@ internal static class JobEndpoints
         const string KeyPrefix = "key:";
         TimeSpan timeout = Query.ParseWait(wait);
         Caller caller = Caller.Of(http);
+        var key = SecretKey.Of(http.Request);
         JobId job;
         if (id.StartsWith(KeyPrefix, StringComparison.OrdinalIgnoreCase))
         {
@@ -264,18 +261,18 @@ internal static class JobEndpoints
             job = Query.ParseJobId(id);
         }
 
-        if (timeout > TimeSpan.Zero && jobs.Read(tables => caller.Find(tables, job)) is not null)
+        if (timeout > TimeSpan.Zero && jobs.Read(Find) is not null)
         {
             await waiters.WaitAsync(job, timeout, http.RequestAborted);
-            bool hasFinished = jobs.Read(tables => caller.Find(tables, job)) is { State: not JobState.Pending };
+            bool hasFinished = jobs.Read(Find) is { State: not JobState.Pending };
             if (hasFinished && !await config.TryReauthorizeAsync(http, http.RequestAborted))
             {
                 return ProblemException.NoQuorum(http);
             }
         }
 
-        (LabeledJob? found, long? expiresMs) = jobs.Read<(LabeledJob?, long?)>(tables => caller.Find(tables, job) is { } record
-            ? (WithLabels(tables, record), RetentionSweeper.FindExpiryMs(tables, record, settings.Current))
+        (LabeledJob? found, long? expiresMs) = jobs.Read<(LabeledJob?, long?)>(tables => Find(tables) is { } record
+            ? (WithLabels(tables, record, key), RetentionSweeper.FindExpiryMs(tables, record, settings.Current))
             : default);
         if (found is null)
         {
@@ -284,6 +281,8 @@ internal static class JobEndpoints
 
         List<JobView> views = await ToViewsAsync([found], scheduler, eta, http.RequestAborted);
         return new JsonResponse(views[0] with { ExpiresAt = expiresMs is null ? null : IsoTime.Format(expiresMs.Value) });
+
+        JobRecord? Find(JobTables tables) => caller.Find(tables, job, key);
     }
 
     /// <summary>Returns the ID of the job with an Idempotency-Key, or else the default ID, which no job has.</summary>
@@ -317,15 +316,20 @@ internal static class JobEndpoints
         // A line is held as UTF-16, and again as UTF-8.
         const int BytesPerPoint = 3 * 150;
         await RequestMemory.Of(http).ReserveAsync(points.Count * BytesPerPoint);
-        return Results.Text(FormatProof(function, points));
+        await http.DisconnectIfStalledAsync(Results.Text(FormatProof(function, points)).ExecuteAsync(http));
+        return Results.Empty;
     }
 
     private static string FormatProof(HashFunction function, List<ProofPoint> points) =>
         $"{ChainProof.HeaderOf(function)}\n"
         + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
 
-    private static LabeledJob WithLabels(JobTables tables, in JobRecord job) =>
-        new(job, tables.Labels.Of(job.Id), tables.Clients.NameOf(job.ClientNumber), tables.Labels.IsSuperseded(job.Id));
+    private static LabeledJob WithLabels(JobTables tables, in JobRecord job, SecretKey? key) => new(
+        job,
+        tables.Labels.Of(job.Id),
+        tables.Clients.NameOf(job.ClientNumber),
+        tables.Labels.IsSuperseded(job.Id),
+        IsWithheld: job.IsSecret && key?.Opens(tables, job) != true);
 
     private static async Task<List<JobView>> ToViewsAsync(
         List<LabeledJob> jobs, SchedulerService scheduler, EtaService eta, CancellationToken token)
@@ -348,13 +352,13 @@ internal static class JobEndpoints
 
     private static JobView View(LabeledJob labeled, JobProgress? running, JobEta estimate)
     {
-        (JobRecord job, JobLabel label, string? client, bool isSuperseded) = labeled;
+        (JobRecord job, JobLabel label, string? client, bool isSuperseded, bool isWithheld) = labeled;
         ulong done = Math.Max(job.Done, running?.Done ?? 0);
         string state = running is null ? JobStates.Of(job.State) : JobStates.Running;
         var function = HashFunction.Of(job.Function);
         string? finishedAt = job.FinishedMs == 0 ? null : IsoTime.Format(job.FinishedMs);
         bool hasResult = job.State is JobState.Completed or JobState.Pulled;
-        string? result = hasResult ? function.Format(job.Digest) : null;
+        string? result = hasResult && !isWithheld ? function.Format(job.Digest) : null;
         string? name = label.Name.Length == 0 ? null : label.Name;
         string? batch = label.Batch.Length == 0 ? null : LegacySpellings.DisplayName(label.Batch);
         double? secondsToStart = running is null ? estimate.SecondsToStart : null;
@@ -381,9 +385,10 @@ internal static class JobEndpoints
             function.Name,
             isSuperseded,
             job.HasProof,
-            NodeName: nodeName == node ? null : nodeName);
+            NodeName: nodeName == node ? null : nodeName,
+            Secret: isWithheld);
     }
 
     /// <summary>A job with its label and its client's name, which is null if unknown.</summary>
-    private sealed record LabeledJob(JobRecord Job, JobLabel Label, string? Client, bool IsSuperseded);
+    private sealed record LabeledJob(JobRecord Job, JobLabel Label, string? Client, bool IsSuperseded, bool IsWithheld);
 }

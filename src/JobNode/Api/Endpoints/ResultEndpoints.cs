@@ -7,6 +7,7 @@ using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Client.Protocol;
+using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Jobs;
@@ -65,6 +66,7 @@ internal static class ResultEndpoints
         ProtocolGate gate,
         LegacyFields legacy,
         ResultWaiters waiters,
+        LeaderClient leader,
         IHostApplicationLifetime lifetime,
         TimeProvider time)
     {
@@ -93,7 +95,7 @@ internal static class ResultEndpoints
         };
         UInt128[] batches = legacy.AddTo(pull, caller, key, batch);
         PullKeyKind keyKind = KindOfKey(key, clientKey);
-        var memory = RequestMemory.Of(http);
+        var memory = RequestMemory.Of(http, isAnswer: true);
         long bytes = count * RequestMemory.BytesPerItem;
         var call = new PullOperation(pull, leaseMs, keyKind);
         while (true)
@@ -104,15 +106,24 @@ internal static class ResultEndpoints
                 pull.Key = NewKey().ToBytes();
             }
 
-            // A renewal must not wait, or its results would be delivered again. Only the state can tell it from a new pull.
-            if (bytes > RequestMemory.FreeBytes && !memory.TryReserve(bytes) && call.ToRenewal() is { } renewal
-                && await router.SendAsync(renewal, http) is { Jobs.Count: > 0 } renewed)
+            // Reserve first, since a pull that has removed its results can no longer be refused. Memory for all of "top" saves a
+            // call to the leader, but is taken only if it is spare, and not for the length of an election.
+            bool hasWaited = false;
+            if (bytes > RequestMemory.FreeBytes && (leader.Address is null || !memory.TryReserve(bytes)))
             {
-                return Respond(renewed);
+                // A renewal must not wait, or its results would be delivered again. Only the state can tell it from a new pull.
+                if (call.ToRenewal() is { } renewal && await router.SendAsync(renewal, http) is { Jobs.Count: > 0 } renewed)
+                {
+                    return Respond(renewed);
+                }
+
+                // More results may become ready during a wait.
+                while (await ReserveReadyAsync(leaderTimeout: hasWaited ? RequestMemory.MinWait : RequestMemory.MaxWait))
+                {
+                    hasWaited = true;
+                }
             }
 
-            // A pull that has removed its results can no longer be refused.
-            bool hasWaited = await memory.ReserveAsync(bytes, time.GetElapsedTime(startedAt));
             TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
 
@@ -140,6 +151,13 @@ internal static class ResultEndpoints
 
         JsonResponse Respond(Outcome outcome) =>
             ToResponse(outcome, leaseMs != 0, keyKind == PullKeyKind.Once && gate.Allows(LogProtocol.Nacks));
+
+        async Task<bool> ReserveReadyAsync(TimeSpan leaderTimeout)
+        {
+            using var cts = new TimeoutTokenSource(leaderTimeout, time, http.RequestAborted, lifetime.ApplicationStopping);
+            long ready = await waiters.CountReadyAsync(pull, cts.Token);
+            return await memory.ReserveAsync(ready * RequestMemory.BytesPerItem, time.GetElapsedTime(startedAt));
+        }
 
         async Task WaitAsync(TimeSpan remaining)
         {
@@ -265,7 +283,10 @@ internal static class ResultEndpoints
         const int MaxIds = Limits.MaxJobsPerCommand;
         const int MaxBytes = 256 * MaxIds;
         const string Example = "for example: curl -d '[\"0198c0de-0000-7000-8000-000000000000\"]' http://HOST:5000";
-        request.Decompress();
+
+        // A late acknowledgement has its results delivered again, so its decoder must not wait behind uploads.
+        _ = RequestMemory.Of(request.HttpContext, isAnswer: true);
+        await request.DecodeBodyAsync(options);
         byte[] body = await request.ReadBodyAsync(MaxBytes, options)
             ?? throw Invalid($"The body is longer than {MaxBytes} bytes: send at most {MaxIds} IDs per request.");
         List<string?> ids;

@@ -202,7 +202,9 @@ internal sealed class Enqueuer(
 
         row.CopyTo(message);
         Command command = LogProtocol.ToEnqueue(message);
-        command.IsConfined = caller.IsConfined;
+
+        // The holder of a key finds its secret jobs again under any name, as after a change of address.
+        command.IsConfined = caller.IsConfined && !message.IsSecret;
         return command;
     }
 
@@ -272,6 +274,8 @@ internal sealed class Enqueuer(
 
     private Problem? FindRefusal(Job job, Outcome outcome) => outcome.Code switch
     {
+        Code.KeyReused when outcome.MixesSecretJobs => Problems.Forbidden(
+            $"Batch {job.Batch} cannot hold both secret and other jobs: use another name."),
         Code.KeyReused => Problems.IdempotencyKeyReused(),
         Code.TooManyBatches => Problems.TooManyBatches(),
         Code.QueueFull when outcome.TooManyClients => Problems.TooManyClients(),

@@ -39,20 +39,9 @@ internal static partial class LegacyEndpoints
             new Done($"Nothing to do for {id}: the cluster chooses its voters itself, and GET /status lists them."));
     }
 
-    /// <summary>
-    /// Whether the client expects the legacy <c>GET /events</c> stream. Many legacy clients send no Accept header, but none sends
-    /// the history's parameter.
-    /// </summary>
-    public static bool WantsStatusStream(HttpRequest request)
-    {
-        string accept = request.Headers.Accept.ToString();
-        if (accept.Length == 0)
-        {
-            return !request.Query.ContainsKey("last");
-        }
-
-        return accept.Contains(EventStream, StringComparison.OrdinalIgnoreCase);
-    }
+    /// <summary>Whether the client asks <c>GET /events</c> for the legacy stream, as an EventSource does.</summary>
+    public static bool WantsStatusStream(HttpRequest request) => request.GetTypedHeaders().Accept
+        .Any(type => type.MediaType.Equals(EventStream, StringComparison.OrdinalIgnoreCase) && type.Quality is not 0);
 
     /// <summary>Streams the status as server-sent events, one per change.</summary>
     public static async Task StreamStatusAsync(HttpContext http, StatusView view, IHostApplicationLifetime lifetime)
@@ -62,7 +51,8 @@ internal static partial class LegacyEndpoints
         string last = "";
         while (!cts.IsCancellationRequested)
         {
-            string status = JsonSerializer.Serialize(await view.DescribeAllAsync(cts.Token), ApiJson.Default.ClusterStatus);
+            ClusterStatus current = await view.DescribeToAsync(Caller.Of(http), cts.Token);
+            string status = JsonSerializer.Serialize(current, ApiJson.Default.ClusterStatus);
             http.RequestServices.GetRequiredService<ApiTokens>().Recheck(http);
             if (status != last)
             {

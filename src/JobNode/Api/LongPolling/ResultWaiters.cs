@@ -6,6 +6,7 @@ using JobNode.Jobs.Delivery;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.Applying;
+using JobNode.Raft.Proposing;
 
 namespace JobNode.Api.LongPolling;
 
@@ -112,6 +113,39 @@ internal sealed class ResultWaiters : IDisposable
             Remove(waiter);
         }
     }
+
+    /// <summary>Waits for a leader, and asks it how many results a pull would return now, at most.</summary>
+    /// <exception cref="NoQuorumException">The token was canceled first.</exception>
+    public async Task<uint> CountReadyAsync(Pull pull, CancellationToken token)
+    {
+        try
+        {
+            return await _leader.CallAsync(CountAtAsync, token);
+        }
+        catch (Exception error) when (error is OperationCanceledException or RpcException)
+        {
+            throw new NoQuorumException(mayHaveCommitted: false);
+        }
+
+        async ValueTask<uint> CountAtAsync(Leader leader, CancellationToken _)
+        {
+            try
+            {
+                var request = new ResultsRequest { Pull = pull };
+                ResultsReply reply =
+                    leader.IsSelf ? CountLocally(pull) : await leader.Rpc.AwaitResultsAsync(request, cancellationToken: token);
+                return reply.HasReady ? reply.Ready : pull.Top;
+            }
+            catch (RpcException) when (!token.IsCancellationRequested)
+            {
+                throw new LeaderLostException(mayBeLogged: false);
+            }
+        }
+    }
+
+    public ResultsReply CountLocally(Pull? pull) => pull is null
+        ? new()
+        : new() { Ready = _jobs.Read(tables => new PullPreview(tables, _clock.NowMs(tables)).CountResults(pull)) };
 
     public void Dispose() => _timer.Dispose();
 

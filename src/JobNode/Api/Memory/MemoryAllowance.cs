@@ -9,6 +9,10 @@ namespace JobNode.Api.Memory;
 /// A request of unknown size grows while it holds memory, so holders could wait for each other for ever. The oldest one therefore
 /// never waits, and may exceed the capacity by its own size. .NET's <c>ConcurrencyLimiter</c> has no such rule, and cannot resize
 /// a lease.
+/// <para>
+/// An upload may wait long behind slow ones, so an answer that fits overtakes it. That must not starve the upload: such answers
+/// count against the eighth that uploads leave free, and once only they keep it out, no more of them pass.
+/// </para>
 /// </remarks>
 internal sealed class MemoryAllowance(long capacity)
 {
@@ -21,6 +25,9 @@ internal sealed class MemoryAllowance(long capacity)
     /// <summary>The shares that hold memory or wait for it, oldest first.</summary>
     private readonly LinkedList<Share> _shares = [];
     private long _usedBytes;
+
+    /// <summary>The part of <see cref="_usedBytes"/> that is held by answers which have overtaken an upload.</summary>
+    private long _overtakingBytes;
     private int _waiting;
 
     public long Capacity => capacity;
@@ -41,34 +48,49 @@ internal sealed class MemoryAllowance(long capacity)
     public static MemoryAllowance Of(NodeOptions options) =>
         new(options.AllowanceBytes ?? Math.Max(MemoryShares.HeapBytes / 8, MinCapacity));
 
-    /// <param name="isUpload">An upload leaves an eighth free, so that a few slow ones cannot block all lists and pulls.</param>
-    public Share CreateShare(bool isUpload = false) => new(this, isUpload ? capacity - (capacity / 8) : capacity);
+    /// <param name="isAnswer">Uploads leave an eighth to answers, so that a few slow ones cannot block lists and pulls.</param>
+    public Share CreateShare(bool isAnswer = false) => new(this, isAnswer);
 
     private void GrantInOrder()
     {
+        bool uploadWaits = false;
         for (LinkedListNode<Share>? node = _shares.First; _waiting > 0 && node is not null; node = node.Next)
         {
-            if (node.Value.Wanted is not { } bytes)
+            Share share = node.Value;
+            if (share.Wanted is not { } bytes || (uploadWaits && !share.IsAnswer))
             {
                 continue;
             }
 
-            if (node != _shares.First && !node.Value.Fits(bytes))
+            if (node == _shares.First || Fits(share, bytes))
+            {
+                share.Set(bytes, overtakes: uploadWaits);
+            }
+            else if (share.IsAnswer || FitsUploadLimit(share, bytes))
             {
                 return;
             }
-
-            node.Value.Set(bytes);
+            else
+            {
+                uploadWaits = true;
+            }
         }
     }
 
+    private bool Fits(Share share, long bytes) =>
+        _usedBytes - share.Bytes + bytes <= capacity && (share.IsAnswer || FitsUploadLimit(share, bytes));
+
+    private bool FitsUploadLimit(Share share, long bytes) =>
+        _usedBytes - _overtakingBytes - share.Bytes + bytes <= capacity - (capacity / 8);
+
     /// <summary>A part of the allowance. It keeps its place in the order until it has released everything.</summary>
-    /// <param name="allowance">Its owner.</param>
-    /// <param name="limit">How much all shares together may hold after this one has grown.</param>
-    internal sealed class Share(MemoryAllowance allowance, long limit) : IDisposable
+    internal sealed class Share(MemoryAllowance allowance, bool isAnswer) : IDisposable
     {
         private LinkedListNode<Share>? _node;
         private TaskCompletionSource? _granted;
+        private long _overtakingBytes;
+
+        public bool IsAnswer => isAnswer;
 
         public long Bytes { get; private set; }
 
@@ -79,7 +101,7 @@ internal sealed class MemoryAllowance(long capacity)
         public bool TryGrow(long bytes)
         {
             using Lock.Scope scope = allowance._lock.EnterScope();
-            if (bytes > Bytes && allowance._waiting == 0 && Fits(bytes))
+            if (bytes > Bytes && allowance._waiting == 0 && allowance.Fits(this, bytes))
             {
                 Set(bytes);
             }
@@ -119,11 +141,11 @@ internal sealed class MemoryAllowance(long capacity)
         public void Dispose() => Resize(0);
 
         /// <summary>The caller holds the lock.</summary>
-        internal bool Fits(long bytes) => allowance._usedBytes - Bytes + bytes <= limit;
-
-        /// <summary>The caller holds the lock.</summary>
-        internal void Set(long bytes)
+        internal void Set(long bytes, bool overtakes = false)
         {
+            long overtaking = overtakes || _overtakingBytes > 0 ? bytes : 0;
+            allowance._overtakingBytes += overtaking - _overtakingBytes;
+            _overtakingBytes = overtaking;
             allowance._usedBytes += bytes - Bytes;
             Bytes = bytes;
             if (_granted is not null)

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using JobNode.Forwarding;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Api.Memory;
@@ -28,22 +29,23 @@ internal sealed class RequestMemory
     /// <summary>What the request holds until it ends. It is added to every size.</summary>
     private long _fixedBytes;
 
-    private RequestMemory(HttpContext http)
+    private RequestMemory(HttpContext http, bool isAnswer)
     {
         _http = http;
         Allowance = http.RequestServices.GetRequiredService<MemoryAllowance>();
-        _share =
-            Allowance.CreateShare(isUpload: http.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == true);
+        bool hasBody = http.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == true;
+        _share = Allowance.CreateShare(isAnswer || !hasBody);
     }
 
     /// <summary>For memory that only speeds the request up, and so is never waited for.</summary>
     public MemoryAllowance Allowance { get; }
 
-    public static RequestMemory Of(HttpContext http)
+    /// <summary>A request with a body waits as an upload, unless the first call says that it counts as an answer.</summary>
+    public static RequestMemory Of(HttpContext http, bool isAnswer = false)
     {
         if (Find(http) is not { } memory)
         {
-            memory = new RequestMemory(http);
+            memory = new RequestMemory(http, isAnswer);
             http.Features.Set(memory);
         }
 
@@ -72,7 +74,10 @@ internal sealed class RequestMemory
         {
             Release();
             _http.RequestAborted.ThrowIfCancellationRequested();
-            throw new ProblemException(Problems.Overloaded());
+
+            // Without a leader, the holders are stuck, and more memory would not help.
+            bool hasLeader = _http.RequestServices.GetRequiredService<LeaderClient>().Address is not null;
+            throw new ProblemException(hasLeader ? Problems.Overloaded() : ProblemException.NoQuorum(_http));
         }
 
         return true;

@@ -105,7 +105,7 @@ internal sealed record FormPart(string Name, string? FileName, bool IsPlainText,
             found ??= value;
             if (found != value && name == HeaderNames.ContentDisposition)
             {
-                throw new InvalidDataException($"A part has two {name} headers");
+                throw MultipartPipeReader.Malformed($"A part has two {name} headers");
             }
         }
 

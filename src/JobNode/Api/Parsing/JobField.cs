@@ -71,6 +71,10 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
         new("legacyKey", FieldType.Text, Places.Json,
             "With a source: the key that an older CLI gave the file.") { IsHidden = true },
         new("run", FieldType.Text, Places.Query | Places.BulkQuery, "With a batch: the run that POST /senders has begun."),
+        new("secret", FieldType.Boolean, Places.BulkQuery, "Show the results only to requests with the batch's key.")
+        {
+            IsHidden = true,
+        },
     ];
 
     private static readonly FrozenDictionary<string, int> Indexes =

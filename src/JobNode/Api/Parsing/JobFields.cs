@@ -23,12 +23,16 @@ internal sealed class JobFields
     private static readonly int PathIndex = JobField.IndexOf("path");
     private static readonly int LegacyKeyIndex = JobField.IndexOf("legacyKey");
     private static readonly int RunIndex = JobField.IndexOf("run");
+    private static readonly int SecretIndex = JobField.IndexOf("secret");
 
     private readonly string?[] _texts = new string?[JobField.All.Length];
 
     private string _clientName = "";
     private ByteString _run = ByteString.Empty;
     private bool _mayHaveOldKeys;
+
+    /// <summary>The batch of the request's key, if its jobs are secret.</summary>
+    private string? _secretBatch;
 
     /// <summary>The settings of the previous job, and the texts that they were parsed from. The next job mostly has the same.
     /// </summary>
@@ -42,11 +46,16 @@ internal sealed class JobFields
     /// <summary>Nonzero if the jobs are files, which are identified by their path and content.</summary>
     public ulong SourceKey { get; private set; }
 
-    /// <summary>The protocol that all voters must support for the request's source and run.</summary>
+    /// <summary>The protocol that all voters must support for the request's source, run and secrecy.</summary>
     public uint RequiredProtocol
     {
         get
         {
+            if (_secretBatch is not null)
+            {
+                return LogProtocol.SecretJobs;
+            }
+
             uint forRun = _run.IsEmpty ? 0 : LogProtocol.Runs;
             uint forSource = SourceKey == 0 ? 0 : LogProtocol.Files;
             return Math.Max(forRun, forSource);
@@ -56,7 +65,7 @@ internal sealed class JobFields
     public string? this[string field] => _texts[JobField.IndexOf(field)];
 
     /// <summary>Reads the query and the headers.</summary>
-    /// <exception cref="ProblemException">The source or the run is invalid.</exception>
+    /// <exception cref="ProblemException">The source, the run or the key of secret jobs is invalid.</exception>
     public static JobFields Of(HttpRequest request, Places query, bool mayHaveOldKeys)
     {
         Caller caller = Caller.Of(request.HttpContext);
@@ -81,6 +90,11 @@ internal sealed class JobFields
             var run = RunId.Parse(text, caller);
             fields._run = run.Key.ToBytes();
             fields._clientName = run.Client;
+        }
+
+        if (Query.ParseBool(fields._texts[SecretIndex], "secret", Problems.ParameterInvalid))
+        {
+            fields._secretBatch = SecretKey.Require(request).Batch;
         }
 
         return fields;
@@ -144,7 +158,7 @@ internal sealed class JobFields
 
         ulong iterations = Query.ParseIterations(given.Iterations, maxIterations);
         string batch = Query.ParseBatch(given.Batch);
-        _settings = new JobSettings
+        var settings = new JobSettings
         {
             Iterations = iterations,
             Priority = (uint)Query.ParsePriority(given.Priority),
@@ -155,7 +169,15 @@ internal sealed class JobFields
             ClientName = _clientName,
             SourceKey = SourceKey,
             Run = _run,
+            IsSecret = _secretBatch is not null,
         };
+        if (settings.IsSecret && (batch != _secretBatch || settings is not { HasProof: false, SourceKey: 0, Run.IsEmpty: true }))
+        {
+            throw new ProblemException(Problems.ParameterInvalid(
+                $"A secret job needs its key's batch, {_secretBatch}, and can have no proof, source or run."));
+        }
+
+        _settings = settings;
         _settingTexts = given;
         return _settings;
     }

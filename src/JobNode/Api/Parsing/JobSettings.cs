@@ -16,6 +16,8 @@ internal sealed record JobSettings
 
     public bool HasProof { get; init; }
 
+    public bool IsSecret { get; init; }
+
     /// <summary>The name of the batch; empty if there is none.</summary>
     public string Batch { get; init; } = "";
 
@@ -31,7 +33,7 @@ internal sealed record JobSettings
     public ByteString Run { get; init; } = ByteString.Empty;
 
     /// <summary>The protocol that all voters must support for the function and the proof.</summary>
-    /// <remarks><see cref="JobFields.RequiredProtocol"/> covers the source and the run.</remarks>
+    /// <remarks><see cref="JobFields.RequiredProtocol"/> covers the source, the run and secrecy.</remarks>
     public uint RequiredProtocol => Math.Max(HashFunction.Of(Hash).Protocol, HasProof ? LogProtocol.LeasesAndProofs : 0);
 
     /// <summary>Returns a new message with these settings, except for the source, which only the message of a file has.</summary>
@@ -41,6 +43,7 @@ internal sealed record JobSettings
         Priority = Priority,
         Hash = Hash,
         HasProof = HasProof,
+        IsSecret = IsSecret,
         Batch = Batch,
         BatchKey = BatchKey,
         ClientName = ClientName,

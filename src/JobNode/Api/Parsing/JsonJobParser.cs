@@ -14,6 +14,9 @@ namespace JobNode.Api.Parsing;
 /// </summary>
 internal sealed class JsonJobParser
 {
+    /// <summary>Stands for invalid bytes in a transcoded body. It is ASCII's SUB, which JSON forbids.</summary>
+    public const char Undecodable = '\u001a';
+
     private const string Example = "for example {\"text\":\"hello\",\"iterations\":3}";
 
     /// <summary>Bytes of the next object already scanned for its end.</summary>
@@ -76,8 +79,11 @@ internal sealed class JsonJobParser
         {
             line += (int)((error as JsonException)?.LineNumber ?? 0);
             string reason = error.Message.Split(" LineNumber")[0].TrimEnd('.');
+
+            // UTF-8 that was appended to UTF-16 is decoded as one line of symbols and ideographs.
+            string hint = json is [>= 0x80, ..] ? " If lines were appended in another encoding, save all as UTF-8." : "";
             throw new ProblemException(Problems.LineInvalid(
-                $"This is not valid JSON ({Query.Excerpt(reason)}). Write each job as JSON, {Example}.").AtLine(line));
+                $"This is not valid JSON ({Query.Excerpt(reason)}). Write each job as JSON, {Example}.{hint}").AtLine(line));
         }
     }
 
@@ -100,10 +106,10 @@ internal sealed class JsonJobParser
 
     private static (NewJob, ReadOnlyMemory<byte>?) Parse(byte[] json, JobFields defaults, int part, ulong maxIterations)
     {
-        if (!Utf8.IsValid(json))
+        if (!Utf8.IsValid(json) || json.AsSpan().ContainsAny((byte)0, (byte)Undecodable))
         {
             throw new ProblemException(Problems.LineInvalid(
-                "The text is not valid UTF-8: save the file as UTF-8 and send it again."));
+                "The text is not valid UTF-8, or has a NUL: save the file as UTF-8 and send it again."));
         }
 
         var fields = new JobFields();

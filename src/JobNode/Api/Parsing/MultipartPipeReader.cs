@@ -10,9 +10,9 @@ namespace JobNode.Api.Parsing;
 /// from Kestrel's buffers. ASP.NET Core's MultipartReader would copy it twice and hold a buffer per request.
 /// </summary>
 /// <remarks>
-/// Like MultipartReader, throws <see cref="IOException"/> if the body is truncated and <see cref="InvalidDataException"/> if it
-/// is malformed. Unlike it, recognizes a part without content, and rejects a form in which a part would be overlooked: before the
-/// first boundary, after the last, or inside another part's headers. Aborts the request if the client stalls.
+/// Throws <see cref="ProblemException"/> if the body is truncated or malformed. Unlike MultipartReader, recognizes a part without
+/// content, and rejects a form in which a part would be overlooked: before the first boundary, after the last, or inside another
+/// part's headers. Aborts the request if the client stalls.
 /// </remarks>
 internal sealed class MultipartPipeReader(HttpContext http, string boundary, TimeSpan idleTimeout) : PipeReader
 {
@@ -36,6 +36,9 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
 
     private ReadOnlySpan<byte> DashBoundary => _delimiter.AsSpan(2);
 
+    public static ProblemException Malformed(string reason) => new(Problems.MultipartMalformed(
+        $"The form cannot be parsed ({reason.TrimEnd('.')}). Let your HTTP client build it, {Problems.EnqueueExample}."));
+
     /// <summary>Advances to the next part, skipping the rest of the current one.</summary>
     /// <returns>The part's headers, or null at the end of the form.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -44,7 +47,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         if (_isInPreamble
             && (await ReadMarginAsync(isPreamble: true)).Contains("Content-Disposition:", StringComparison.OrdinalIgnoreCase))
         {
-            throw new InvalidDataException("A part precedes its first boundary");
+            throw Malformed("A part precedes its first boundary");
         }
 
         while (!_isPartConsumed)
@@ -62,7 +65,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             string[] epilogue = (await ReadMarginAsync(isPreamble: false)).Split($"--{boundary}");
             if (epilogue.Length > 1 && epilogue.Any(text => text.AsSpan().ContainsAnyExcept("- \t\r\n")))
             {
-                throw new InvalidDataException("A part follows its closing boundary, or a file contains that boundary");
+                throw Malformed("A part follows its closing boundary, or a file contains that boundary");
             }
 
             return null;
@@ -70,7 +73,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
 
         if (afterBoundary.Length > 0)
         {
-            throw new IOException("There is data on a boundary line");
+            throw RequestBody.Truncated("There is data on a boundary line");
         }
 
         var headers = new List<(string Name, string Value)>();
@@ -82,14 +85,13 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         }
 
         // If a part has no content, the line break after its headers may be the one that begins the delimiter.
-        ReadResult next = await _body.ReadAtLeastAsync(DashBoundary.Length, http.RequestAborted)
-            .WithIdleTimeout(http, idleTimeout);
+        ReadResult next = await _body.ReceiveAsync(http, idleTimeout, DashBoundary.Length);
         bool isTruncated = next.Buffer.Length < DashBoundary.Length;
         _isPartConsumed = new SequenceReader<byte>(next.Buffer).IsNext(DashBoundary);
         _body.AdvanceTo(next.Buffer.GetPosition(_isPartConsumed ? DashBoundary.Length : 0));
         if (isTruncated)
         {
-            throw new IOException(NoClosingBoundary);
+            throw RequestBody.Truncated(NoClosingBoundary);
         }
 
         return headers;
@@ -117,7 +119,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             _body.AdvanceTo(_buffer.Start, _buffer.End);
             if (read.IsCompleted)
             {
-                throw new IOException(NoClosingBoundary);
+                throw RequestBody.Truncated(NoClosingBoundary);
             }
         }
     }
@@ -131,8 +133,12 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         }
     }
 
-    /// <summary>Both positions must lie before the end of what was read, so that the part goes on.</summary>
-    public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => _body.AdvanceTo(consumed, examined);
+    /// <summary>
+    /// Only for a part that goes on. A reader that has examined all its content waits for more, even if the body's buffer still
+    /// has what may be the start of a delimiter.
+    /// </summary>
+    public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) =>
+        _body.AdvanceTo(consumed, _content.Buffer.Slice(examined).IsEmpty ? _buffer.End : examined);
 
     public override bool TryRead(out ReadResult result) => throw new NotSupportedException();
 
@@ -190,7 +196,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         bool isBoundary = line is ['-', '-', .. var rest] && rest.StartsWith(boundary, StringComparison.Ordinal);
         if (hasBlankLine || isBoundary)
         {
-            throw new InvalidDataException("The headers of a part do not end with an empty line and CRLF");
+            throw Malformed("The headers of a part do not end with an empty line and CRLF");
         }
 
         if (line[0] is ' ' or '\t' && headers.Count > 0
@@ -199,7 +205,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             // This continues a folded header (RFC 5322, section 2.2.3), as mail libraries write it.
             if (string.IsNullOrWhiteSpace(line))
             {
-                throw new InvalidDataException("The line after the headers of a part is not empty");
+                throw Malformed("The line after the headers of a part is not empty");
             }
 
             headers[^1] = (headers[^1].Name, headers[^1].Value + line.TrimEnd());
@@ -209,13 +215,13 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         int colon = line.IndexOf(':', StringComparison.Ordinal);
         if (colon <= 0)
         {
-            throw new InvalidDataException($"Invalid header line: {Query.Excerpt(line)}");
+            throw Malformed($"Invalid header line: {Query.Excerpt(line)}");
         }
 
         headers.Add((line[..colon].Trim(), line[(colon + 1)..].Trim()));
     }
 
-    private ValueTask<ReadResult> ReadBodyAsync() => _body.ReadAsync(http.RequestAborted).WithIdleTimeout(http, idleTimeout);
+    private ValueTask<ReadResult> ReadBodyAsync() => _body.ReceiveAsync(http, idleTimeout);
 
     /// <summary>Reads up to the next CRLF, or to the end of the body.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -235,7 +241,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             _body.AdvanceTo(read.Buffer.Start, read.Buffer.End);
             if (length > maxBytes)
             {
-                throw new InvalidDataException("The headers of a part are too long");
+                throw Malformed("The headers of a part are too long");
             }
         }
     }
@@ -260,7 +266,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             source.AdvanceTo(read.Buffer.End);
             if (length > MaxHeaderBytes)
             {
-                throw new InvalidDataException(isPreamble
+                throw Malformed(isPreamble
                     ? $"Its boundary is not within the first {MaxHeaderBytes} bytes"
                     : $"More than {MaxHeaderBytes} bytes follow its closing boundary");
             }

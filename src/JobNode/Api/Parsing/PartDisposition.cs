@@ -14,12 +14,12 @@ internal readonly partial record struct PartDisposition(string Name, string? Fil
     /// Clients disagree on how to quote a file name, and Postman does not escape its quotes. So any header that mentions a file
     /// name denotes a file, however malformed it is.
     /// </summary>
-    /// <exception cref="InvalidDataException">The header names neither a file nor a field.</exception>
+    /// <exception cref="ProblemException">The header names neither a file nor a field.</exception>
     public static PartDisposition Parse(string? text)
     {
         if (text is null)
         {
-            throw new InvalidDataException("A part has no Content-Disposition");
+            throw MultipartPipeReader.Malformed("A part has no Content-Disposition");
         }
 
         _ = ContentDispositionHeaderValue.TryParse(text, out ContentDispositionHeaderValue? header);
@@ -32,7 +32,7 @@ internal readonly partial record struct PartDisposition(string Name, string? Fil
 
         if (header is not { Name.HasValue: true })
         {
-            throw new InvalidDataException($"A part has no valid name in its Content-Disposition: {Query.Excerpt(text)}");
+            throw MultipartPipeReader.Malformed($"A part has no valid name in its Content-Disposition: {Query.Excerpt(text)}");
         }
 
         bool isFormData = text.StartsWith("form-data", StringComparison.OrdinalIgnoreCase);

@@ -32,7 +32,7 @@ internal static class UrlEncodedForm
     public static async Task<UploadDigest?> TryHashAsync(HttpContext http, JobFields fields, NodeOptions options)
     {
         PipeReader body = http.Request.BodyReader;
-        ReadResult start = await body.ReadAtLeastAsync(MaxNameBytes + 1).WithIdleTimeout(http, options.IdleTimeout);
+        ReadResult start = await body.ReceiveAsync(http, options.IdleTimeout, MaxNameBytes + 1);
         bool mayBeFields = StartsWithName(start.Buffer.Slice(0, Math.Min(start.Buffer.Length, MaxNameBytes + 1)).ToArray());
         body.AdvanceTo(start.Buffer.Start);
         if (!mayBeFields)
@@ -50,7 +50,7 @@ internal static class UrlEncodedForm
         if (digest is not null)
         {
             // Kestrel would keep the form until the job is committed.
-            body.AdvanceTo((await body.ReadAsync()).Buffer.End);
+            body.AdvanceTo((await body.ReceiveAsync(http, options.IdleTimeout)).Buffer.End);
         }
 
         if (dataOffset is null)
@@ -58,7 +58,7 @@ internal static class UrlEncodedForm
             return digest;
         }
 
-        body.AdvanceTo((await body.ReadAsync()).Buffer.GetPosition(dataOffset.Value));
+        body.AdvanceTo((await body.ReceiveAsync(http, options.IdleTimeout)).Buffer.GetPosition(dataOffset.Value));
         return await HashStreamingAsync(http, fields, options);
     }
 
@@ -70,7 +70,7 @@ internal static class UrlEncodedForm
         long maxBytes = Math.Min(length ?? long.MaxValue, MaxBufferedBytes);
         while (true)
         {
-            ReadResult read = await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout);
+            ReadResult read = await body.ReceiveAsync(http, options.IdleTimeout);
             if (read.IsCompleted || read.Buffer.Length >= MaxBufferedBytes)
             {
                 return read;
@@ -99,6 +99,7 @@ internal static class UrlEncodedForm
             return (null, null);
         }
 
+        MistakenBodies.CheckField(data);
         HashFunction function = Query.ParseHash(fields.Hash);
         return (new UploadDigest(function, function.Hash(data)), null);
     }
@@ -142,7 +143,7 @@ internal static class UrlEncodedForm
         long remaining = options.MaxBodyBytes;
         for (bool isEnd = false; !isEnd;)
         {
-            ReadResult read = await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout);
+            ReadResult read = await body.ReceiveAsync(http, options.IdleTimeout);
             byte[] chunk = read.Buffer.ToArray();
             int end = chunk.AsSpan().IndexOf((byte)'&');
             isEnd = end >= 0 || read.IsCompleted;

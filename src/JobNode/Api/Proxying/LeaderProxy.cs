@@ -333,7 +333,7 @@ internal sealed class LeaderProxy(
 
         try
         {
-            await response.Content.CopyToAsync(http.Response.Body, token);
+            await http.DisconnectIfStalledAsync(response.Content.CopyToAsync(http.Response.Body, token));
         }
         catch (HttpRequestException) when (http.Response.HasStarted)
         {

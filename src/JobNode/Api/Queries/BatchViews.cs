@@ -71,7 +71,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
 
     public async Task<IResult> GetAsync(HttpContext http, string? client)
     {
-        Selection selection = new Selection { Client = client, Batch = Query.LastPathSegment(http) }.WithOwner(http, jobs);
+        Selection selection = new Selection { Client = client, Batch = Query.LastPathSegment(http) }
+            .WithOwnerOrKey(http, jobs, SecretKey.Of(http.Request));
         Unsaved unsaved = await ReadUnsavedAsync(selection.Client, http.RequestAborted);
         List<BatchView> batches = Merge(ReadParts(http, selection.ParseBatch() ?? [], selection.Client, unsaved));
         if (batches.Count == 0)
@@ -91,7 +92,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         int count = owner is null ? jobs.Read(tables => tables.Clients.Count) : 1;
         await RequestMemory.Of(http).ReserveListAsync(count);
         return await RespondAsync(isLong: count > BatchesPerRead, () => clients
-            .Where(client => client.View.Pending + client.View.Completed > 0)
+            .Where(client => client.View.Pending + client.View.Completed + client.View.Secret > 0)
             .Select(client => client.View with { EtaSeconds = client.View.Pending == 0 ? null : eta.OfClient(client.Number) })
             .ToList());
 
@@ -99,8 +100,9 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         {
             string? name = tables.Clients.NameOf(account.Number);
             int retries = tables.Deliveries.Leases.Retries.Count(client: account.Number);
+            int secret = account.Results.CountIn(tables.SecretBatches.Keys);
             var view = new ClientView(
-                name, account.Pending, account.Results.Queue.Count, EtaSeconds: null, account.Paused, retries);
+                name, account.Pending, account.Results.Queue.Count - secret, EtaSeconds: null, account.Paused, retries, secret);
             return (account.Number, view);
         }
     }
@@ -153,7 +155,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             senders,
             parts.Sum(part => part.View.Superseded),
             parts.Aggregate(default(ListCounts), (sum, part) => sum + part.Counts).ToLastRunView(),
-            parts.Sum(part => part.View.AwaitingRetry));
+            parts.Sum(part => part.View.AwaitingRetry),
+            Array.Exists(parts, part => part.View.Secret));
 
         // Cancelled jobs, and files that are announced but not sent yet, count as not done.
         long expected = Math.Max(1, Math.Max(batch.Total, senders.Sum(sender => sender.Files)));
@@ -285,7 +288,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             Owners: [.. owners.Select(tables.Clients.NameOf).OfType<string>()],
             Expired: listed.Evicted.Unpulled,
             Superseded: listed.Superseded.Retained,
-            AwaitingRetry: tables.Deliveries.Leases.Retries.Count(key, clientNumber));
+            AwaitingRetry: tables.Deliveries.Leases.Retries.Count(key, clientNumber),
+            Secret: tables.SecretBatches.Contains(key));
         double done = listed.IterationsDone
             + unsaved.Where(job => clientNumber is null || job.ClientNumber == clientNumber).Sum(job => job.Iterations);
         return new Part(view, done, listed.Iterations, totals.LastCompletedMs, totals.LastCancelledMs)

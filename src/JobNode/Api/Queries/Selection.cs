@@ -89,6 +89,10 @@ internal sealed record Selection
         return this with { Client = Ownership.Authorize(Caller.Of(http), JobAction.Read, asked) };
     }
 
+    /// <summary>Like <see cref="WithOwner"/>, but a key restricts the read to its batch, in place of a client.</summary>
+    public Selection WithOwnerOrKey(HttpContext http, ReplicatedJobs jobs, SecretKey? key) =>
+        key is null ? WithOwner(http, jobs) : this with { Batch = key.Batch, Client = null };
+
     /// <exception cref="ProblemException">The state or order is invalid.</exception>
     public async Task<JobReader> CreateReaderAsync(
         ReplicatedJobs jobs, SchedulerService scheduler, string? order, CancellationToken token)

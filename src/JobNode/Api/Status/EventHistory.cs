@@ -65,6 +65,13 @@ internal sealed partial class EventHistory
         }
     }
 
+    /// <summary>
+    /// Whether a caller may see an event. Only requests name clients, batches and search texts. One that was made without the
+    /// scope own may name anybody's, even if it came from the caller's own name or address.
+    /// </summary>
+    public static bool IsVisibleTo(Caller caller, HistoryEvent entry) =>
+        !caller.IsConfined || entry.Kind != RequestKind || entry.ConfinedClient == caller.Name;
+
     /// <summary>Merges events and samples into the history. Adding the same data again changes nothing.</summary>
     public void Add(EventHistoryData data)
     {

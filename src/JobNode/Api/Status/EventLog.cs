@@ -65,8 +65,12 @@ internal sealed partial class EventLog(
     private readonly HashSet<string> _reported = [];
 
     /// <summary>Records an action by the caller, such as "removed 10.0.0.4:5000", with the ID of the affected node.</summary>
-    public void Add(HttpContext http, string action, string node = "") =>
-        Add(new ClusterEvent(EventKind.Request, time.GetUtcNow(), node, $"{Caller.Of(http).Name} {action}"));
+    public void Add(HttpContext http, string action, string node = "")
+    {
+        Caller caller = Caller.Of(http);
+        var request = new ClusterEvent(EventKind.Request, time.GetUtcNow(), node, $"{caller.Name} {action}");
+        Add(request, confinedClient: caller.IsConfined ? caller.Name : "");
+    }
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -148,7 +152,7 @@ internal sealed partial class EventLog(
         }
     }
 
-    private void Add(ClusterEvent clusterEvent)
+    private void Add(ClusterEvent clusterEvent, string confinedClient = "")
     {
         bool isProblem = clusterEvent.Kind
             is EventKind.Lost or EventKind.Refusing or EventKind.Halted or EventKind.Overruled or EventKind.Evicted
@@ -168,6 +172,7 @@ internal sealed partial class EventLog(
             SeenBy = self.Api,
             SeenByName = self.Name == self.Api ? "" : self.Name,
             Topic = clusterEvent.Topic,
+            ConfinedClient = confinedClient,
         };
         history.Add(new EventHistoryData { Events = { entry } });
     }

@@ -93,8 +93,8 @@ internal static class StatusFindings
 
         if (node.Quarantine is not null)
         {
-            yield return $"{name} is quarantined because it computed wrong results. {node.Quarantine} Test its memory, "
-                + $"then run 'jobnode members release {node.Id}'.";
+            yield return $"{name} is quarantined because it computed wrong results. {node.Quarantine} Lists with earlier "
+                + $"results are incomplete. Test its memory, then run 'jobnode members release {node.Id}'.";
         }
     }
 

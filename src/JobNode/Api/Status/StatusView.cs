@@ -54,6 +54,13 @@ internal sealed class StatusView(
     public async Task<ClusterStatus> DescribeAllAsync(CancellationToken token) =>
         Describe(await reports.FetchAsync(token));
 
+    /// <summary>Like <see cref="DescribeAllAsync"/>, but with only what a caller may see of other clients.</summary>
+    public async Task<ClusterStatus> DescribeToAsync(Caller caller, CancellationToken token)
+    {
+        Report? report = await reports.FetchAsync(token);
+        return Describe(caller.IsConfined ? report?.ConfineTo(caller.Name) : report);
+    }
+
     /// <summary>Returns the status from the cached report, which has all voters but may omit workers.</summary>
     public ClusterStatus Describe() => Describe(clusterView.Report);
 
@@ -112,8 +119,13 @@ internal sealed class StatusView(
             LastQuarantineAt: totals.LastQuarantineMs == 0 ? null : IsoTime.Format(totals.LastQuarantineMs),
             AbsentPeers: absent,
             AbsentPeerProblem: absentPeers.FindProblem(absent ?? []),
-            StoppedPartner: NullIfEmpty((voters.IsVoter ? me : Array.Find(reachable, node => node.IsLeader))?.StoppedPartner));
+            StoppedPartner: NullIfEmpty((voters.IsVoter ? me : Array.Find(reachable, node => node.IsLeader))?.StoppedPartner),
+            Quarantines: ListQuarantines(cluster));
     }
+
+    private static QuarantineView[]? ListQuarantines(Report cluster) => cluster.Quarantines.Count == 0
+        ? null
+        : [.. cluster.Quarantines.Select(quarantine => new QuarantineView(quarantine.Node, IsoTime.Format(quarantine.SinceMs)))];
 
     /// <summary>Returns the entries of <c>--peers</c> that the voters report as absent; null if there are none. Current members
     /// are left out, because a voter's last heartbeat may predate a peer's arrival.</summary>

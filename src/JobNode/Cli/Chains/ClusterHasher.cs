@@ -1,4 +1,5 @@
 using System.CommandLine;
+using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
@@ -33,7 +34,7 @@ internal sealed class ClusterHasher
     private readonly PieceBatch _batch;
     private bool _hasAnnouncedWrongPiece;
 
-    private ClusterHasher(ParseResult parsed, ApiClient api, ChainPiece[] pieces, ChainCheck? check, string caller)
+    private ClusterHasher(ParseResult parsed, ApiClient api, ChainPiece[] pieces, ChainCheck? check, string scope)
     {
         _parsed = parsed;
         _api = api;
@@ -41,7 +42,7 @@ internal sealed class ClusterHasher
         _pieces = [.. pieces];
         _function = HashFunction.Of(pieces[0].Hash);
         string chain = string.Join(' ', _pieces.Select(piece => $"{_function.Format(piece.Digest)} {piece.Left}"));
-        _batch = new PieceBatch(parsed, api, _function, $"verify-{(ulong)TextKey.Of($"{caller}\0{chain}"):x16}");
+        _batch = new PieceBatch(parsed, api, _function, $"verify-{(ulong)TextKey.Of($"{scope}\0{chain}"):x16}");
     }
 
     /// <summary>
@@ -59,7 +60,11 @@ internal sealed class ClusterHasher
         CancellationToken cancellation)
     {
         CallerView caller = await PieceBatch.ConnectAsync(parsed, api, cancellation);
-        return await new ClusterHasher(parsed, api, pieces, check, caller.Name).RunAsync(pieces, report, bar, cancellation);
+        (ClusterStatus status, _) = await Retries.ForWait(parsed).RunAsync(() => api.GetStatusAsync(cancellation), cancellation);
+
+        // A repeated check finds its earlier pieces, unless a node has been quarantined since, which may have computed them.
+        string scope = caller.Name + status.LastQuarantineAt;
+        return await new ClusterHasher(parsed, api, pieces, check, scope).RunAsync(pieces, report, bar, cancellation);
     }
 
     private async Task<int?> RunAsync(ChainPiece[] pieces, Action? report, ProgressTask bar, CancellationToken cancellation)

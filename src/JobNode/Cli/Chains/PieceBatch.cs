@@ -20,12 +20,12 @@ namespace JobNode.Cli.Chains;
 /// <param name="Key">Identifies the job within its batch.</param>
 internal readonly record struct PieceJob(ChainPiece Piece, string Name, string Key);
 
-/// <summary>The batch of ordinary jobs in which a command has the cluster compute pieces of chains.</summary>
+/// <summary>The batch of jobs in which a command has the cluster compute pieces of chains.</summary>
 /// <remarks>
 /// The idempotency keys follow from the batch's name, so a repeated command finds the same jobs. Results are read by ID, which
 /// works even if another client has pulled them. They are also pulled as they complete, to keep them from other consumers.
 /// </remarks>
-internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction function, string name)
+internal class PieceBatch(ParseResult parsed, ApiClient api, HashFunction function, string name)
 {
     /// <summary>How many jobs are sent at a time. It is the most IDs that one <c>GET /jobs</c> can look up.</summary>
     public const int ChunkJobs = 100;
@@ -33,14 +33,22 @@ internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction
     /// <summary>Limits <see cref="CleanUpAsync"/>. It is short, since the command already has its result by then.</summary>
     private static readonly TimeSpan CleanUpTimeout = TimeSpan.FromSeconds(10);
 
-    private readonly RetryPolicy _retries = Retries.ForWait(parsed);
-
     public string Name => name;
 
-    /// <summary>Gets each result that this command pulls, on any thread.</summary>
-    public Action<PulledJob>? OnPulled { get; init; }
+    /// <summary>Gets the ID and the result of each job that this command takes out of the queue, on any thread.</summary>
+    public Action<string, string>? OnTaken { get; set; }
 
-    private string CancelCommand => $"jobnode cancel --batch {name}{ConnectionFlags.Repeat(parsed)}";
+    protected ApiClient Api => api;
+
+    protected RetryPolicy Retry { get; } = Retries.ForWait(parsed);
+
+    protected virtual string KeyPrefix => name;
+
+    protected virtual string EnqueueQuery => new JobOptions { Function = function, Batch = name }.Query;
+
+    protected string CancelCommand => $"jobnode cancel --batch {name}{ConnectionFlags.Repeat(parsed)}";
+
+    protected virtual string HowToGiveUp => $"run: {CancelCommand}";
 
     /// <summary>Fails unless the cluster is reachable and lets this client enqueue. Call it before long local work.</summary>
     public static async Task RequireAccessAsync(ParseResult parsed, ApiClient api, CancellationToken cancellation)
@@ -72,7 +80,7 @@ internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
             parsed.WriteNotice(
-                $"stopped waiting, but the cluster continues. Repeat the command to resume. To give up, run: {CancelCommand}");
+                $"stopped waiting, but the cluster continues. Repeat the command to resume. To give up, {HowToGiveUp}");
             throw;
         }
         finally
@@ -86,13 +94,13 @@ internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction
     public async Task<string[]> SubmitAsync(PieceJob[] jobs, CancellationToken cancellation)
     {
         // If the queue is full, retry soon: the background pulls of finished pieces make room.
-        RetryPolicy retries = _retries with { Delay = TimeSpan.FromSeconds(1) };
+        RetryPolicy retries = Retry with { Delay = TimeSpan.FromSeconds(1) };
         string[] ids = new string[jobs.Length];
 
         // A piece that was cancelled before this run is sent again, under a new key that includes the cancelled job's ID.
         for (int[] unsent = [.. Enumerable.Range(0, jobs.Length)]; unsent.Length > 0;)
         {
-            PieceJob[] next = Array.ConvertAll(unsent, i => jobs[i] with { Key = $"{name}-{jobs[i].Key}-{ids[i]}" });
+            PieceJob[] next = Array.ConvertAll(unsent, i => jobs[i] with { Key = $"{KeyPrefix}-{jobs[i].Key}-{ids[i]}" });
             string[] sent = await retries.RunAsync(() => EnqueueAsync(next, cancellation), cancellation);
             foreach ((int index, string id) in unsent.Zip(sent))
             {
@@ -100,8 +108,8 @@ internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction
             }
 
             string path = $"/jobs?limit={ChunkJobs}&id={string.Join(',', sent)}";
-            JobPage page = await _retries.RunAsync(() => api.GetAsync(path, ApiJson.Default.JobPage, cancellation), cancellation);
-            HashSet<string> cancelled = [.. page.Jobs.Where(job => job.State == JobStates.Cancelled).Select(job => job.Id)];
+            JobPage page = await Retry.RunAsync(() => api.GetAsync(path, ApiJson.Default.JobPage, cancellation), cancellation);
+            HashSet<string> cancelled = FindCancelled(sent, page);
             unsent = Array.FindAll(unsent, index => cancelled.Contains(ids[index]));
         }
 
@@ -109,7 +117,7 @@ internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction
     }
 
     /// <summary>Pulls the batch's remaining results, after cancelling its unfinished jobs if asked to.</summary>
-    public async Task CleanUpAsync(bool cancelsRest, CancellationToken cancellation)
+    public virtual async Task CleanUpAsync(bool cancelsRest, CancellationToken cancellation)
     {
         using var timeout = new TimeoutTokenSource(CleanUpTimeout, api.Time, cancellation);
         string remedy = CancelCommand;
@@ -117,14 +125,14 @@ internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction
         {
             if (cancelsRest)
             {
-                await _retries.RunAsync(
+                await Retry.RunAsync(
                     () => api.SendAsync(HttpMethod.Post, $"/jobs/cancel?batch={name}", timeout.Token), timeout.Token);
             }
 
             remedy = $"jobnode pull --batch {name} --all{ConnectionFlags.Repeat(parsed)}";
             for (bool hasMore = true; hasMore;)
             {
-                hasMore = await _retries.RunAsync(() => PullAsync("", timeout.Token), timeout.Token) == Limits.MaxJobsPerCommand;
+                hasMore = await Retry.RunAsync(() => PullAsync("", timeout.Token), timeout.Token) == Limits.MaxJobsPerCommand;
             }
         }
         catch (Exception error) when (error.IsCommandFailure || error is OperationCanceledException)
@@ -135,23 +143,13 @@ internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction
         }
     }
 
-    private async Task<string[]> EnqueueAsync(PieceJob[] jobs, CancellationToken cancellation)
-    {
-        IEnumerable<string> lines = jobs.Select(job => $$"""
-            {"data":"{{Convert.ToBase64String(BodyOf(job.Piece))}}","iterations":{{job.Piece.Left}},
-            "name":"{{job.Name}}","idempotencyKey":"{{job.Key}}"}
-            """.ReplaceLineEndings(""));
-        string[] ids = new string[jobs.Length];
-        var options = new JobOptions { Function = function, Batch = name };
-        byte[] body = Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n");
-        await new BulkEnqueue(api, function).SendAsync(options.Query, body, (i, job) => ids[i] = job.Id.ToString(), cancellation);
-        return ids;
-    }
-
-    private byte[] BodyOf(ChainPiece piece) => Convert.FromHexString(function.Format(piece.Digest));
+    /// <param name="sent">The IDs that an enqueue has returned.</param>
+    /// <param name="page">Those jobs, as far as the cluster has them.</param>
+    protected virtual HashSet<string> FindCancelled(string[] sent, JobPage page) =>
+        [.. page.Jobs.Where(job => job.State == JobStates.Cancelled).Select(job => job.Id)];
 
     /// <summary>The loop ends when it is cancelled, or at once if the token may not pull.</summary>
-    private async Task PullContinuouslyAsync(CancellationToken cancellation)
+    protected virtual async Task PullContinuouslyAsync(CancellationToken cancellation)
     {
         while (true)
         {
@@ -160,13 +158,27 @@ internal sealed class PieceBatch(ParseResult parsed, ApiClient api, HashFunction
         }
     }
 
+    protected virtual async Task<string[]> EnqueueAsync(PieceJob[] jobs, CancellationToken cancellation)
+    {
+        IEnumerable<string> lines = jobs.Select(job => $$"""
+            {"data":"{{Convert.ToBase64String(BodyOf(job.Piece))}}","iterations":{{job.Piece.Left}},
+            "name":"{{job.Name}}","idempotencyKey":"{{job.Key}}"}
+            """.ReplaceLineEndings(""));
+        string[] ids = new string[jobs.Length];
+        byte[] body = Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n");
+        await new BulkEnqueue(api, function).SendAsync(EnqueueQuery, body, (i, job) => ids[i] = job.Id.ToString(), cancellation);
+        return ids;
+    }
+
+    private byte[] BodyOf(ChainPiece piece) => Convert.FromHexString(function.Format(piece.Digest));
+
     /// <returns>The number of results.</returns>
     private async Task<int> PullAsync(string extraQuery, CancellationToken cancellation)
     {
         string path = $"/pullCompleted?top={Limits.MaxJobsPerCommand}&batch={name}{extraQuery}";
         string json = await api.SendAsync(HttpMethod.Post, path, cancellation);
         List<PulledJob> results = Responses.Parse(json, ApiJson.Default.ListPulledJob);
-        results.ForEach(result => OnPulled?.Invoke(result));
+        results.ForEach(result => OnTaken?.Invoke(result.Id, result.Result));
         return results.Count;
     }
 }

@@ -24,6 +24,9 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
 
     public string FilePath => path;
 
+    /// <summary>The text that each save writes before the state, and that <see cref="Read"/> skips.</summary>
+    public string Preamble { get; set; } = "";
+
     /// <summary>Why the latest save has failed; null if it has not.</summary>
     public string? SaveError { get; private set; }
 
@@ -56,8 +59,17 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
         }
     }
 
-    /// <summary>Returns null if no progress is saved yet.</summary>
-    public string? Read() => File.Exists(FilePath) ? TextFile.Read(FilePath, FileLimit.Progress) : null;
+    /// <summary>Returns null if no progress is saved yet. The caller decides what to do about a corrupt file.</summary>
+    public string? Read()
+    {
+        if (!File.Exists(FilePath))
+        {
+            return null;
+        }
+
+        string text = TextFile.Decode(TextFile.ReadBytes(FilePath, FileLimit.Progress));
+        return text.StartsWith(Preamble, StringComparison.Ordinal) ? text[Preamble.Length..] : text;
+    }
 
     /// <summary>Lists other progress files with this prefix. Empty unless this one is in the user's data directory.</summary>
     /// <remarks>Names with an extension are the temporary files and lock files of this class.</remarks>
@@ -110,7 +122,7 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
         try
         {
             CreateDirectory();
-            DurableFile.WriteText(FilePath, state, TempSuffix);
+            DurableFile.WriteText(FilePath, Preamble + state, TempSuffix);
             SaveError = null;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)

@@ -158,7 +158,7 @@ internal sealed class ProofDirectory(string path)
             ChainProof? saved = ReadText(file) is { } text ? ChainProof.Parse(text) : null;
             return saved?.Function.Format(saved.Result) == result ? saved : null;
         }
-        catch (Exception error) when (error is ProofException or FileTooLargeException)
+        catch (Exception error) when (error is ProofException or FileContentException)
         {
             return null;
         }

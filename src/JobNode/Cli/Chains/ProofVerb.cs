@@ -56,7 +56,7 @@ internal static class ProofVerb
         {
             return ChainProof.Parse(TextFile.Read(output.FullPath, FileLimit.Proof));
         }
-        catch (Exception error) when (error is ProofException or FileTooLargeException)
+        catch (Exception error) when (error is ProofException or FileContentException)
         {
             throw output.Refuse("already exists and is not an intact proof");
         }
@@ -87,7 +87,7 @@ internal static class ProofVerb
     {
         await api.ConnectAsync(cancellation);
         id = await parsed.RetryAsync(() => ShortIds.ExpandAsync(api, id, cancellation), cancellation);
-        string path = $"/jobs/{Uri.EscapeDataString(id)}/proof{(mayBePartial ? "?partial=true" : "")}";
+        string path = $"/jobs/{Routes.Segment(id)}/proof{(mayBePartial ? "?partial=true" : "")}";
         try
         {
             return await parsed.RetryAsync(DownloadAsync, cancellation);

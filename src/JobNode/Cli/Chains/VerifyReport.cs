@@ -26,12 +26,12 @@ internal static class VerifyReport
             : $"WRONG: {summary} does not give {result}.{OfDigests(cause, verified.Result, verified.Computed)}";
     }
 
-    /// <summary>Says how long a chain takes on a fast core.</summary>
+    /// <summary>Says how long a chain takes on a fast core, which is a lower bound of the age of its input.</summary>
     public static string OfTime(ChainProof proof)
     {
         double rate = proof.Function.ReferenceRate;
         double seconds = proof.Iterations / rate;
-        string time = seconds < 1 ? "less than a second" : $"about {HumanFormat.Duration(seconds)}";
+        string time = (seconds < 1 ? "" : "about ") + HumanFormat.DurationFloor(seconds);
         return $"\nThat takes {time} at {rate / 1e6:F0} million iterations per second, the reference rate of a fast core.";
     }
 

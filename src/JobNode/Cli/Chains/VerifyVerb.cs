@@ -251,7 +251,12 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
                 $"{id} was taken for a job ID. If you mean the file, write ./{id}. {failure.Explanation}");
         }
 
-        JobView job = await api.GetAsync($"/jobs/{Uri.EscapeDataString(id)}", ApiJson.Default.JobView, cancellation);
+        JobView job = await api.GetAsync($"/jobs/{Routes.Segment(id)}", ApiJson.Default.JobView, cancellation);
+        if (job.Secret)
+        {
+            throw new CliException(JobPoller.DescribeSecret(id));
+        }
+
         if (job.Result is null)
         {
             string soFar = job.Proof ? " 'jobnode proof ID --partial' prints a proof of its iterations so far." : "";
@@ -295,7 +300,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
         using var proof = new MemoryStream();
         try
         {
-            await api.DownloadAsync($"/jobs/{id}/proof", proof, cancellation);
+            await api.DownloadAsync($"/jobs/{Routes.Segment(id)}/proof", proof, cancellation);
         }
         catch (JobNodeException failure) when (failure.Code == ExitCode.Failed)
         {

@@ -57,6 +57,10 @@ internal sealed record LoginFiles(string Ca, string Token, string Client, string
     /// <summary>Keeps the token out of logs and messages.</summary>
     public override string ToString() => $"the login to the cluster at {Nodes[0]}{(Client.Length > 0 ? $" as {Client}" : "")}";
 
-    private static string ReadText(string folder, string name) =>
-        Path.Combine(folder, name) is var path && File.Exists(path) ? TextFile.Read(path, FileLimit.Certificates).Trim() : "";
+    /// <summary>Accepts a corrupt file, so that a new login can replace it.</summary>
+    private static string ReadText(string folder, string name)
+    {
+        string path = Path.Combine(folder, name);
+        return File.Exists(path) ? TextFile.Decode(TextFile.ReadBytes(path, FileLimit.Certificates)).Trim() : "";
+    }
 }

@@ -32,7 +32,7 @@ internal sealed class BulkEnqueue(ApiClient api, HashFunction function, bool wan
     /// <exception cref="JobNodeException">A line was refused or not answered.</exception>
     public Task SendAsync(string query, ReadOnlyMemory<byte> lines, Action<int, SentJob> onJob, CancellationToken cancellation)
     {
-        string? preference = wantsResults ? BulkResponseWriter.WithResults : null;
+        string? preference = wantsResults ? BulkResponseWriter.WithResults : api.Preference;
         return BulkRequest.SendAsync(api.Connection, query, lines, preference, ReadAccepted, cancellation);
 
         bool ReadAccepted(int index, ReadOnlySpan<byte> line)

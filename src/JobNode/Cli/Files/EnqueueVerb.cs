@@ -8,6 +8,7 @@ using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Client;
 using JobNode.Client.Api;
+using JobNode.Client.Http;
 using JobNode.Client.Runtime;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
@@ -29,7 +30,7 @@ internal sealed class EnqueueVerb(
 
     private readonly FileRun _run = new(parsed, api, options, inputs, wantsResults: waits);
 
-    /// <summary>A message for each job without a result, or for a run that has left its batch incomplete.</summary>
+    /// <summary>A message for each job without a result, and for each other reason why the list is incomplete.</summary>
     private readonly List<string> _failures = [];
 
     /// <summary>The results whose proofs are on disk.</summary>
@@ -288,6 +289,11 @@ internal sealed class EnqueueVerb(
             {
                 await PrintAsync(bar, cancellation);
             }
+
+            if (waits && options.Iterations > 1 && _fatal is null)
+            {
+                await CheckForSuspectResultsAsync(cancellation);
+            }
         }
         catch (IOException error) when (!StandardOutput.IsBrokenPipe(error))
         {
@@ -435,6 +441,34 @@ internal sealed class EnqueueVerb(
         }
 
         output.Flush();
+    }
+
+    /// <summary>Fails the list if it has a result from before a quarantine. Without any, that takes one request.</summary>
+    private async Task CheckForSuspectResultsAsync(CancellationToken cancellation)
+    {
+        RetryPolicy retries = Retries.ForWait(parsed);
+        try
+        {
+            foreach (JobId[] ids in Sent.Select(file => file.Job.Id).Chunk(JobPoller.PageSize))
+            {
+                string path = $"/results?id={string.Join(',', ids)}";
+                ResultPage page =
+                    await retries.RunAsync(() => api.GetAsync(path, ApiJson.Default.ResultPage, cancellation), cancellation);
+                if (page.Suspect is not null)
+                {
+                    _failures.Add($"the list is incomplete. {page.Suspect}");
+                }
+
+                if (page.Suspect is not null || page.Quarantined == 0)
+                {
+                    return;
+                }
+            }
+        }
+        catch (Exception error) when (error.IsCommandFailure || error is OperationCanceledException)
+        {
+            _fatal = error;
+        }
     }
 
     private JobPoller CreatePoller(ProgressTask bar, CancellationToken cancellation)

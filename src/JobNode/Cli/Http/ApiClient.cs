@@ -16,9 +16,12 @@ internal sealed class ApiClient(Connection connection) : IDisposable
     /// <summary>The saved login that the connection uses, or null.</summary>
     public SavedLogin? Login { get; init; }
 
+    /// <summary>The header <c>Prefer</c> of the requests that have no preference of their own.</summary>
+    public string? Preference { get; set; }
+
     public TimeProvider Time => connection.Time;
 
-    /// <summary>The target of the next request, in <c>--node</c> syntax.</summary>
+    /// <summary>What messages call the target of the next request.</summary>
     public string Node => NodeAddress.NameOf(connection.Nodes.Current);
 
     public static string NewKey() => $"cli-{Guid.NewGuid():N}";
@@ -63,7 +66,7 @@ internal sealed class ApiClient(Connection connection) : IDisposable
         {
             Body = body,
             IdempotencyKey = key,
-            Preference = ownJobs ? ApiHeaders.OwnJobs : preference,
+            Preference = ownJobs ? ApiHeaders.OwnJobs : preference ?? Preference,
         };
         string json = await connection.SendAsync(request, ReadAsync, cancellation);
         connection.Nodes.RefreshIfDue();

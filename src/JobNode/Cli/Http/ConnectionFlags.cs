@@ -23,7 +23,8 @@ internal sealed class ConnectionFlags(Verb verb)
     private readonly Option<string?> _node = verb.Define(Flags.Value(
         "--node",
         "HOST:PORT",
-        $"API address of any node, or several separated by commas (default: from 'jobnode login', or {NodeAddress.Default}).",
+        $"API address of any node, or several separated by commas (default: from 'jobnode login', or {NodeAddress.Default}). "
+        + "With a token, it means HTTPS, unless it is on loopback or begins with http://.",
         (string text, out string? hint) =>
         {
             hint = null;
@@ -96,15 +97,9 @@ internal sealed class ConnectionFlags(Verb verb)
         string? given = ValueOf(parsed, flags => flags._node) ?? defaults?.FindNode();
         string? ca = ValueOf(parsed, flags => flags._ca) ?? defaults?.Ca;
         string list = given ?? parsed.StateFolders.DefaultNode ?? NodeAddress.Default;
-        Uri[] nodes = NodeAddress.ParseList(list, ca is null ? "http" : "https")!;
         if (NodeAddress.Split(list).Any(node => NodeAddress.WithoutUser(node) != node))
         {
             parsed.WriteNotice("the user and password in the node's address are ignored. To sign in, use --token-file.");
-        }
-
-        if (nodes.Any(node => node.Scheme == Uri.UriSchemeHttps))
-        {
-            OpenSsl.Require();
         }
 
         string? tokenFile = ValueOf(parsed, flags => flags._tokenFile);
@@ -112,9 +107,16 @@ internal sealed class ConnectionFlags(Verb verb)
         // A pipe or a terminal has no length, and cannot be read twice.
         bool canReread = tokenFile is not (null or "-") && File.Exists(tokenFile) && HasLength(tokenFile);
         string? token = tokenFile is null ? ParseTokenVariable(ValueOf(parsed, flags => flags._token)) : ReadToken(tokenFile);
+        token ??= defaults?.FindToken();
+        Uri[] nodes = NodeAddress.ParseGiven(list, hasCa: ca is not null, hasToken: token is not null)!;
+        if (nodes.Any(node => node.Scheme == Uri.UriSchemeHttps))
+        {
+            OpenSsl.Require();
+        }
+
         ConnectionSettings settings = SettingsOf(parsed, nodes, ca) with
         {
-            Token = token ?? defaults?.FindToken(),
+            Token = token,
             ReadToken = canReread ? () => ReadToken(tokenFile!) : null,
         };
         settings = await LookupOf(parsed, given).ApplyAsync(settings);

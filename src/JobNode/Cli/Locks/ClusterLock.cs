@@ -40,8 +40,8 @@ internal sealed class ClusterLock
     private readonly RetryPolicy _retries;
     private readonly PieceBatch _batch;
 
-    /// <summary>The results that this command has pulled, by job ID. The cluster may evict a job soon after its pull.</summary>
-    private readonly ConcurrentDictionary<string, string> _pulled = new();
+    /// <summary>The results that this command has taken out of the queue, by job ID. The cluster may not keep them.</summary>
+    private readonly ConcurrentDictionary<string, string> _taken = new();
 
     /// <summary>The chains whose next job is to be sent, and those whose job is to be awaited in the next pass.</summary>
     private readonly List<int> _unsent = [];
@@ -60,11 +60,11 @@ internal sealed class ClusterLock
         _progressFile = progressFile;
         _retries = Retries.ForWait(parsed);
 
-        // Other clients can see the batch's name, so it is derived from the first chain's start, which is public in the lock.
-        _batch = new PieceBatch(parsed, api, TimeLock.ChainFunction, $"lock-{(ulong)TextKey.Of($"{state.Starts[0]}"):x16}")
-        {
-            OnPulled = result => _pulled[result.Id] = result.Result,
-        };
+        // A lock without a key already has ordinary jobs, in a batch that is named after the start of its first chain.
+        _batch = state.Key is { } key
+            ? new SecretBatch(parsed, api, new SecretKey(key))
+            : new PieceBatch(parsed, api, TimeLock.ChainFunction, $"lock-{(ulong)TextKey.Of($"{state.Starts[0]}"):x16}");
+        _batch.OnTaken = (id, result) => _taken[id] = result;
     }
 
     /// <summary>
@@ -106,8 +106,11 @@ internal sealed class ClusterLock
 
     private void Announce(ClusterStatus status)
     {
-        _parsed.WriteNotice("whoever can read this lock's jobs, or a journal or backup of the cluster, can open the lock at "
-            + $"once. Use a cluster of your own, and remove it afterwards: see {Manual.Link("docs/locks.md#on-a-cluster")}.");
+        string risk = _state.Key is null
+            ? "whoever can read this lock's jobs, or a journal or backup of the cluster, can open the lock at once, because an "
+                + "older version has begun it. Use a cluster of your own, and remove it afterwards"
+            : "the jobs are secret, but whoever controls a node, its disk or the connection to it can open the lock";
+        _parsed.WriteNotice($"{risk}: see {Manual.Link("docs/locks.md#on-a-cluster")}.");
         double seconds = _state.JobsLeft * (double)_state.Iterations / status.IterationsPerSecond;
         string time = double.IsFinite(seconds)
             ? $"That takes {HumanFormat.Estimate(seconds)} at the cluster's full rate."
@@ -174,7 +177,7 @@ internal sealed class ClusterLock
         _unsent.Clear();
     }
 
-    /// <returns>Null if the job has expired before its result was read.</returns>
+    /// <returns>Null if the job has vanished before its result was read.</returns>
     private async Task<Digest512?> WaitAsync(JobPoller poller, int index, string id, CancellationToken cancellation)
     {
         string? result;
@@ -184,7 +187,7 @@ internal sealed class ClusterLock
         }
         catch (JobNodeException failure) when (failure.Kind == "job-unknown")
         {
-            result = _pulled.GetValueOrDefault(id);
+            result = _taken.GetValueOrDefault(id);
         }
         catch (Exception failure) when (failure.IsCommandFailure)
         {
@@ -198,7 +201,12 @@ internal sealed class ClusterLock
     {
         if (end is null)
         {
-            _state.PlanNextJob(chain);
+            // A secret job is sent again under the same key, which reveals whether it was lost or cancelled.
+            if (_state.Key is null)
+            {
+                _state.PlanNextJob(chain);
+            }
+
             return;
         }
 

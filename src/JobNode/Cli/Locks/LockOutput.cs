@@ -50,7 +50,6 @@ internal sealed class LockOutput(ParseResult parsed, TimeLock created, OutputFil
     /// <summary>Returns whether the work is now in the output, in the file behind standard error, or in the progress.</summary>
     private bool TrySaveWork(bool mayWrite)
     {
-        progress?.MarkAsUsed();
         if (mayWrite && TryWrite())
         {
             return true;
@@ -108,7 +107,6 @@ internal sealed class LockOutput(ParseResult parsed, TimeLock created, OutputFil
         string failure = $"the lock could not be written{(_isPrinted ? ", so it is printed above" : "")}: {_writeError}.";
         return progress is null
             ? failure
-            : $"{failure} Once you have the lock, delete {progress.ProgressFile.FilePath}: it opens the lock, and must never be "
-                + "used for another secret.";
+            : $"{failure} Once you have the lock, delete {progress.ProgressFile.FilePath}: it opens the lock.";
     }
 }

@@ -1,84 +1,85 @@
 using JobNode.Cli.Chains;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
+using JobNode.Jobs;
 using JobNode.Platform;
-using JobNode.Storage;
 
 namespace JobNode.Cli.Locks;
 
 /// <summary>
-/// The progress of <c>lock</c>, which may serve only one secret. After a failed write or a crash, it outlives its lock. Another
-/// secret would then get the same key stream, and the two locks would reveal each other. So a marker ties the progress to the
-/// secret before the lock is written.
+/// The progress of <c>lock</c>, which may serve only one secret. It outlives its lock after a failed write or a crash, and in
+/// copies and backups. Another secret would then get the same key stream, and the two locks would reveal each other. So every
+/// save begins with a <see cref="SecretTie"/>.
 /// </summary>
 /// <remarks>
-/// The marker is an empty file beside the progress, because the disk may be full. Its name identifies the chains, and ends in a
-/// hash of the secret. That hash is salted with the last chain's start, so that the name does not help to guess a password.
+/// Versions up to 0.34 take such a file for corrupt. Their own progress gets its tie when it is resumed. If they have made a lock
+/// from it, they have left a marker: an empty file beside it, whose name identifies the chains and ends in a hash of the secret.
 /// </remarks>
-internal sealed class LockProgress(ProgressFile progressFile, byte[] secret)
+internal sealed class LockProgress
 {
-    private const int NameDigits = 16;
+    private const int MarkerDigits = 16;
 
-    /// <summary>It says "printed" so that the markers of version 0.32.1 still count.</summary>
-    private readonly string _markerPrefix = $"{Path.GetFileName(progressFile.FilePath)}.jobnode-printed-";
+    private readonly byte[] _secret;
+    private readonly SecretTie? _savedTie;
 
-    public ProgressFile ProgressFile => progressFile;
+    /// <param name="progressFile">A file that the caller has claimed. From now on, it saves the tie with each state.</param>
+    /// <param name="secret">The secret of this command.</param>
+    public LockProgress(ProgressFile progressFile, byte[] secret)
+    {
+        ProgressFile = progressFile;
+        _secret = secret;
+        _savedTie = SecretTie.Find(progressFile.Read() ?? "");
+        SecretTie tie = _savedTie ?? SecretTie.Create(secret, Digest512.From(Crypto.GetRandomBytes(Digest512.SizeBytes)));
+        progressFile.Preamble = $"{tie}";
+    }
+
+    public ProgressFile ProgressFile { get; }
 
     /// <summary>Names the saved work, since a command with another output would not find it by default.</summary>
     public string ResumeAdvice =>
-        $"To resume from the saved progress, repeat the command with {Shell.Flag("--progress-file", progressFile.FilePath)}";
+        $"To resume from the saved progress, repeat the command with {Shell.Flag("--progress-file", ProgressFile.FilePath)}";
 
-    /// <summary>Resolved at each use, because the working directory may be renamed during the work.</summary>
-    private string Folder => Path.GetDirectoryName(Path.GetFullPath(progressFile.FilePath))!;
-
-    /// <exception cref="CliException">The lock of another secret was made from this progress.</exception>
+    /// <exception cref="CliException">The progress belongs to another secret.</exception>
     public void RequireSameSecret()
     {
-        if (ReadMarkerName() is var (prefix, name) && ListMarkers(prefix).Any(marker => Path.GetFileName(marker) != name))
+        if (_savedTie?.Matches(_secret) == false || HasMarkerOfAnotherSecret())
         {
-            throw new CliException("the lock of another secret was made from this progress, and two locks with the same "
-                + "chains would reveal each other. If you have not saved that lock, repeat the command with its secret. "
-                + $"Otherwise run 'rm {Shell.Quote(progressFile.FilePath)}', and repeat this command.");
-        }
-    }
-
-    /// <summary>Creates the marker, unless the progress has been moved away or its folder takes no new file.</summary>
-    public void MarkAsUsed()
-    {
-        try
-        {
-            if (ReadMarkerName() is var (_, name))
-            {
-                DurableFile.Create(Path.Join(Folder, name)).Dispose();
-                DurableFile.SyncDirectory(Folder);
-            }
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            // The lock must still be delivered. If the progress then stays, the command fails, and says to delete it.
+            string discard = ClusterLockState.Parse(ProgressFile.Read() ?? "") is { Key: not null }
+                ? "run this command with --abandon, and then without"
+                : $"run 'rm {Shell.Quote(ProgressFile.FilePath)}', and repeat this command";
+            throw new CliException("the saved progress belongs to another secret, and two locks with the same chains would "
+                + "reveal each other. To resume, repeat the command with the original secret, byte for byte. To start over "
+                + $"with this one, {discard}.");
         }
     }
 
     /// <summary>Deletes the progress, and only then its marker and those of earlier progress at this path.</summary>
     public void Delete()
     {
-        progressFile.DeleteDurably();
-        Array.ForEach(ListMarkers(_markerPrefix), File.Delete);
+        ProgressFile.DeleteDurably();
+        Array.ForEach(ListMarkers(""), File.Delete);
     }
 
-    /// <summary>Returns the prefix of these chains' markers, and the name of this secret's; null without progress.</summary>
-    private (string Prefix, string Name)? ReadMarkerName()
+    private bool HasMarkerOfAnotherSecret()
     {
-        string saved = progressFile.Read() ?? "";
+        string saved = ProgressFile.Read() ?? "";
         if ((LockBuilder.Parse(saved)?.Starts ?? ClusterLockState.Parse(saved)?.Starts) is not { } starts)
         {
-            return null;
+            return false;
         }
 
-        string prefix = $"{_markerPrefix}{starts[0].ToString()[..NameDigits]}-";
-        return (prefix, prefix + HashFunction.Sha512.Hash([.. starts[^1].Bytes, .. secret]).ToString()[..NameDigits]);
+        string hash = HashFunction.Sha512.Hash([.. starts[^1].Bytes, .. _secret]).ToString()[..MarkerDigits];
+        return ListMarkers($"{starts[0].ToString()[..MarkerDigits]}-")
+            .Any(marker => !marker.EndsWith(hash, StringComparison.Ordinal));
     }
 
-    private string[] ListMarkers(string prefix) =>
-        Array.FindAll(Directory.GetFiles(Folder), file => Path.GetFileName(file).StartsWith(prefix, StringComparison.Ordinal));
+    /// <summary>The folder is resolved at each use, because the working directory may be renamed during the work.</summary>
+    private string[] ListMarkers(string chains)
+    {
+        string path = Path.GetFullPath(ProgressFile.FilePath);
+        string prefix = $"{Path.GetFileName(path)}.jobnode-printed-{chains}";
+        return Array.FindAll(
+            Directory.GetFiles(Path.GetDirectoryName(path)!),
+            file => Path.GetFileName(file).StartsWith(prefix, StringComparison.Ordinal));
+    }
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text;
 using JobNode.Api;
 using JobNode.Cli.Chains;
 using JobNode.Cli.Http;
@@ -54,18 +55,34 @@ internal static class LockVerb
             "FILE",
             "Save progress here, and resume from it. Anyone who can read it can open the lock. With --output, it is otherwise "
             + "saved in the user's data directory."));
-        Option<bool> twice = verb.Define(
-            Flags.Switch("--twice", "Compute every chain twice: a lock with a miscalculated chain can never be opened."));
+        Option<bool> once = verb.Define(Flags.Switch(
+            "--once", "Compute every chain once instead of twice. One miscalculation then gives a lock that never opens."));
+        Option<bool> twice = verb.Define(new Option<bool>("--twice") { Hidden = true });
         Option<bool> cluster = verb.DefineOptIn(Flags.Switch(
             "--cluster",
-            "Compute every chain twice on the cluster. Whoever can read its jobs, journals or backups can open the lock at once. "
+            "Compute the chains on the cluster, as secret jobs. Whoever controls one of its nodes or disks can open the lock. "
             + "This needs --output or --progress-file, and no variable sets it."));
+        Option<bool> abandon = verb.DefineDiscard(Flags.Switch(
+            "--abandon", "Give up the lock that this command began with --cluster: erase its jobs, and delete its progress."));
         return verb.WithAction(async (parsed, cancellation) =>
         {
             TimeSpan time = parsed.GetRequiredValue(duration)!.Value;
             var output = OutputFile.Of(parsed);
             ProgressFile? progressFile = ChooseProgressFile(parsed, parsed.GetValue(progressPath), output);
             Validate(parsed, verb, time, hasProgressFile: progressFile is not null);
+            if (parsed.GetValue(abandon))
+            {
+                if (!parsed.GetValue(cluster))
+                {
+                    throw new CliException(ExitCode.Usage, "--abandon needs --cluster.");
+                }
+
+                using IDisposable abandoned = progressFile!.Claim(ProgressAdvice);
+                await AbandonedLock.EraseAsync(parsed, progressFile, cancellation);
+                return;
+            }
+
+            Copies copies = ReadCopies(parsed, once, twice, cluster);
             byte[] secret = await ReadSecretAsync(parsed, parsed.GetPath(file), cancellation);
 
             // Two locks from the same progress would be encrypted with the same key, which reveals their secrets.
@@ -82,7 +99,6 @@ internal static class LockVerb
                 CheckOutput(output, progress!);
             }
 
-            int copies = parsed.GetValue(twice) ? 2 : 1;
             TimeLock created = parsed.GetValue(cluster)
                 ? await CreateOnClusterAsync(parsed, secret, time, progressFile!, cancellation)
                 : await CreateLocallyAsync(parsed, secret, time, progressFile, copies, cancellation);
@@ -138,6 +154,19 @@ internal static class LockVerb
         }
     }
 
+    /// <summary>A flag overrides a variable.</summary>
+    private static Copies ReadCopies(ParseResult parsed, Option<bool> once, Option<bool> twice, Option<bool> cluster)
+    {
+        if (parsed.IsTyped(once) && parsed.GetValue(once))
+        {
+            UsageErrors.RejectFlags(parsed, Array.FindAll([twice, cluster], parsed.GetValue), "cannot be used with --once");
+            return new Copies(1, IsRequired: true);
+        }
+
+        bool isTwice = parsed.GetValue(twice);
+        return new Copies(parsed.GetValue(once) && !isTwice ? 1 : 2, IsRequired: isTwice);
+    }
+
     /// <summary>
     /// Completes an earlier run that was killed after it wrote the lock: deletes the progress, and checks that the lock is the
     /// one that this run asks for.
@@ -185,8 +214,7 @@ internal static class LockVerb
         {
             // The user may expect to resume, after moving the output's folder or choosing another output.
             parsed.WriteNotice($"starting from the beginning. Other outputs have progress in {HumanFormat.List(others)}. To "
-                + $"resume one, press Ctrl-C, delete {progressFile.FilePath}, and add --progress-file. Never use the progress "
-                + "of another secret: the two locks would reveal each other.");
+                + $"resume one, press Ctrl-C, delete {progressFile.FilePath}, and add --progress-file.");
         }
 
         if (parsed.OutputPath is not null)
@@ -197,7 +225,7 @@ internal static class LockVerb
     }
 
     private static string DescribeOpening(TimeSpan duration, LocalHasher hasher) =>
-        $"{HumanFormat.Duration(duration.TotalSeconds)} at 20 million iterations per second, about "
+        $"{HumanFormat.DurationFloor(duration.TotalSeconds)} at 20 million iterations per second, about "
         + $"{HumanFormat.Duration(TotalIterations(duration) / hasher.ChainIterationsPerSecond)} on this machine, and less on a "
         + "faster core";
 
@@ -220,9 +248,9 @@ internal static class LockVerb
         string clusterId = status.ClusterId ?? "";
         if (state is { ClusterId.Length: > 0 } && state.ClusterId != clusterId)
         {
+            string exposed = state.Key is null ? "jobs, journals or backups" : "memory or disks";
             string risk = $"{progressFile.FilePath} was begun on another cluster than that of {api.Node}. Whoever can read the "
-                + "first cluster's jobs, journals or backups can still open the lock. To start over, delete that file while no "
-                + "command uses it.";
+                + $"first cluster's {exposed} can still open the lock. To start over, delete that file while no command uses it.";
             if (!ConnectionFlags.HasNodeFlag(parsed))
             {
                 throw new CliException($"{risk} To continue, specify the cluster with --node.");
@@ -232,7 +260,15 @@ internal static class LockVerb
         }
 
         int count = (int)Math.Clamp(TotalIterations(duration) / MinClusterIterations, MinChains, ClusterLockState.MaxChains);
-        state ??= new(CreateStarts(count), IterationsPerChain(duration, count), ClusterLock.QuarantinesOf(status));
+        state ??= new(CreateStarts(count), IterationsPerChain(duration, count), ClusterLock.QuarantinesOf(status))
+        {
+            Key = SecretKey.CreateText(),
+        };
+        if (state.Key is not null)
+        {
+            await SecretBatch.RequireSupportAsync(parsed, api, cancellation);
+        }
+
         state.ClusterId = clusterId;
         BeginSaving(parsed, progressFile, $"{state}", state.Progress);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
@@ -246,7 +282,7 @@ internal static class LockVerb
         byte[] secret,
         TimeSpan duration,
         ProgressFile? progressFile,
-        int copies,
+        Copies copies,
         CancellationToken cancellation)
     {
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
@@ -257,7 +293,7 @@ internal static class LockVerb
         }
         else
         {
-            state = CreateState(duration, copies, hasher.TotalLanes);
+            state = CreateState(duration, copies.Count, hasher.TotalLanes);
         }
 
         double totalIterations = (double)state.Iterations * state.Pieces.Length;
@@ -266,29 +302,30 @@ internal static class LockVerb
             BeginSaving(parsed, progressFile, $"{state}", state.Done / totalIterations);
         }
 
+        if (state.Copies < copies.Count)
+        {
+            parsed.WriteNotice("this lock was begun with one computation of each chain, and continues that way. One "
+                + "miscalculation then gives a lock that never opens, so run 'jobnode burnin' before you delete the secret.");
+        }
+
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
         bool suggestsResuming = progressFile is null && seconds > ResumeHintSeconds;
         string hint = suggestsResuming ? " Use --output to make this resumable." : "";
         parsed.WriteNotice(
             $"creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
             + $"{DescribeOpening(duration, hasher)}.{hint}");
-        Digest512[] ends = await ComputeAsync(state, copies, hasher, progressFile, parsed, cancellation);
+        Digest512[] ends = await ComputeAsync(state, hasher, progressFile, parsed, cancellation);
         progressFile?.Save($"{state}");
         return TimeLock.Create(secret, state.Starts, ends, state.Iterations);
     }
 
     private static CliException RejectProgress(ProgressFile file) => new(
-        $"{file.FilePath} is corrupt, or belongs to a lock with a different --for, --twice or --cluster. Move it away to start "
-        + "over, or repeat the original flags to resume.");
+        $"{file.FilePath} is corrupt, or belongs to a lock with a different --for, --once, --twice or --cluster. Move it away "
+        + "to start over, or repeat the original flags to resume.");
 
-    /// <summary>Returns each chain's final digest.</summary>
+    /// <summary>Returns each chain's final digest. A chain whose two results differ is recomputed until a pair agrees.</summary>
     private static async Task<Digest512[]> ComputeAsync(
-        LockBuilder state,
-        int copies,
-        LocalHasher hasher,
-        ProgressFile? progressFile,
-        ParseResult parsed,
-        CancellationToken cancellation)
+        LockBuilder state, LocalHasher hasher, ProgressFile? progressFile, ParseResult parsed, CancellationToken cancellation)
     {
         const string Label = "creating the lock";
         double totalIterations = (double)state.Iterations * state.Pieces.Length;
@@ -303,14 +340,25 @@ internal static class LockVerb
 
         async Task<Digest512[]> ComputeAllAsync(ProgressTask bar)
         {
-            Digest512[] ends = await hasher.ComputeAsync(state.Pieces, Report, cancellation);
-            if (copies == 1)
+            int mismatches = 0;
+            while (mismatches <= state.Starts.Length)
             {
-                return ends;
+                await hasher.ComputeAsync(state.Pieces, Report, cancellation);
+                int restarted = state.RestartMismatched();
+                if (restarted == 0)
+                {
+                    return state.Ends;
+                }
+
+                mismatches += restarted;
+                progressFile?.Save($"{state}");
+                parsed.WriteWarning($"the two results differ for {restarted} of {state.Starts.Length} chains, which must be "
+                    + "computed again. Test this machine with 'jobnode burnin' before you delete the secret.");
             }
 
-            return await ReconcileAsync(
-                state.Starts, ends, starts => hasher.ComputeAsync([.. starts.Select(state.CreatePiece)], Report, cancellation));
+            string keepWork = progressFile is null ? "" : $" To resume there, move {progressFile.FilePath}, and name it with "
+                + "--progress-file.";
+            throw new CliException($"this machine miscalculates too often. Create the lock on another one.{keepWork}");
 
             void Report()
             {
@@ -318,25 +366,6 @@ internal static class LockVerb
                 progressFile?.SaveIfDue(() => $"{state}");
             }
         }
-    }
-
-    /// <summary>Returns each chain's final digest. A chain whose two results differ is recomputed until a pair agrees.</summary>
-    internal static async Task<Digest512[]> ReconcileAsync(
-        Digest512[] starts, Digest512[] results, Func<IEnumerable<Digest512>, Task<Digest512[]>> compute)
-    {
-        Digest512[] ends = results[..starts.Length];
-        int[] mismatched = [.. Enumerable.Range(0, starts.Length).Where(i => ends[i] != results[starts.Length + i])];
-        if (mismatched.Length > 0)
-        {
-            Digest512[] retry = [.. mismatched.Select(i => starts[i])];
-            Digest512[] confirmed = await ReconcileAsync(retry, await compute(retry.Concat(retry)), compute);
-            foreach ((int i, int chain) in mismatched.Index())
-            {
-                ends[chain] = confirmed[i];
-            }
-        }
-
-        return ends;
     }
 
     private static LockBuilder CreateState(TimeSpan duration, int copies, int lanes)
@@ -350,14 +379,14 @@ internal static class LockVerb
         [.. Crypto.GetRandomBytes(count * Digest512.SizeBytes).Chunk(Digest512.SizeBytes).Select(start => Digest512.From(start))];
 
     /// <summary>Returns null if the progress is corrupt or was saved with different parameters.</summary>
-    private static LockBuilder? TryResume(string saved, TimeSpan duration, int copies)
+    private static LockBuilder? TryResume(string saved, TimeSpan duration, Copies copies)
     {
         if (LockBuilder.Parse(saved) is not { } state)
         {
             return null;
         }
 
-        bool hasSameCopies = state.Pieces.Length == copies * state.Starts.Length;
+        bool hasSameCopies = !copies.IsRequired || copies.Count == state.Copies;
         bool hasSameDuration = state.Iterations == IterationsPerChain(duration, state.Starts.Length);
         return hasSameCopies && hasSameDuration ? state : null;
     }
@@ -384,16 +413,26 @@ internal static class LockVerb
             // Pipe reads ignore cancellation.
             byte[] secret = await Task.Run(() => TextFile.ReadBytes(file, FileLimit.Secret), cancellation)
                 .WaitAsync(cancellation);
-            if (secret.Length == 0)
+            if (IsBlank(secret))
             {
-                throw new CliException(ExitCode.Usage, "there is no secret: the file or standard input is empty.");
+                throw new CliException(
+                    ExitCode.Usage,
+                    "there is no secret: the file or standard input is empty, or has only white space or a byte order mark.");
             }
 
             return secret;
         }
-        catch (FileTooLargeException error)
+        catch (FileContentException error)
         {
             throw new CliException(ExitCode.Usage, error.Message);
         }
     }
+
+    /// <summary>A shell ends a text with a line break in ASCII, even if the text's byte order mark says UTF-16.</summary>
+    private static bool IsBlank(byte[] secret) => new[] { secret, secret[Ascii.TrimEnd(secret)] }
+        .Any(bytes => TextFile.Decode(bytes).All(character => char.IsWhiteSpace(character) || character == '\uFEFF'));
+
+    /// <param name="Count">How often a new lock computes each chain.</param>
+    /// <param name="IsRequired">Whether a lock in progress must have begun with that number.</param>
+    private readonly record struct Copies(int Count, bool IsRequired);
 }

@@ -61,7 +61,7 @@ internal sealed record WrittenLock(TimeLock Lock, Digest512 LastStart, ChainPiec
         {
             return TimeLock.Parse(TextFile.Read(output.FullPath, FileLimit.Lock));
         }
-        catch (Exception error) when (error is InvalidDataException or FileTooLargeException)
+        catch (Exception error) when (error is InvalidDataException or FileContentException)
         {
             return null;
         }

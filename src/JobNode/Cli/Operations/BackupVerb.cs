@@ -77,7 +77,8 @@ internal static class BackupVerb
         }
 
         FileSystemInfo? linkTarget = File.Exists(path) ? File.ResolveLinkTarget(path, returnFinalTarget: true) : null;
-        SavedBackup saved = await SaveAsync(download, linkTarget?.FullName ?? path, series: null, cancellation);
+        string target = linkTarget?.FullName ?? path;
+        SavedBackup saved = await SaveAsync(target, () => download.SaveAsync(target, cancellation), series: null);
         await ReportAsync(parsed, saved with { File = path });
     }
 
@@ -103,44 +104,36 @@ internal static class BackupVerb
 
         // Partial backups go first, because they may hold the space that this one needs.
         await BackupDirectory.DeletePartialAsync(directory, parsed.WriteNotice, cancellation);
-        (string name, IDisposable claim) = ClaimName(directory, api.Time.GetUtcNow());
-        using (claim)
-        {
-            string path = Path.Combine(directory, name);
-            SavedBackup saved = await SaveAsync(new BackupDownload(parsed, api), path, series, cancellation);
-            await ReportAsync(parsed, saved with { File = path });
-            series.Prune(name);
-        }
-    }
+        SavedBackup saved = await SaveAsync(directory, SaveUnderNewNameAsync, series);
+        await ReportAsync(parsed, saved);
+        series.Prune(Path.GetFileName(saved.File));
 
-    private static (string Name, IDisposable Claim) ClaimName(string directory, DateTimeOffset time)
-    {
-        try
+        async Task<SavedBackup> SaveUnderNewNameAsync()
         {
-            return BackupDirectory.ClaimName(directory, time);
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            throw new IOException($"no backup was saved to {directory}: {Explain(error)}", error);
+            (string name, IDisposable claim) = BackupDirectory.ClaimName(directory, api.Time.GetUtcNow());
+            using (claim)
+            {
+                string path = Path.Combine(directory, name);
+                return await new BackupDownload(parsed, api).SaveAsync(path, cancellation) with { File = path };
+            }
         }
     }
 
     /// <summary>If the disk is full, prunes the series and tries once more.</summary>
-    private static async Task<SavedBackup> SaveAsync(
-        BackupDownload download, string path, BackupSeries? series, CancellationToken cancellation)
+    private static async Task<SavedBackup> SaveAsync(string destination, Func<Task<SavedBackup>> save, BackupSeries? series)
     {
         try
         {
-            return await download.SaveAsync(path, cancellation);
+            return await save();
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException or ArgumentOutOfRangeException)
         {
             if (FileSystem.Current.IsFull(error) && series?.Prune(saved: null) == true)
             {
-                return await SaveAsync(download, path, series: null, cancellation);
+                return await SaveAsync(destination, save, series: null);
             }
 
-            throw new IOException($"no backup was saved to {path}: {Explain(error)}", error);
+            throw new IOException($"no backup was saved to {destination}: {Explain(error)}", error);
         }
     }
 

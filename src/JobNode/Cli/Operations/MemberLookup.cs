@@ -57,6 +57,22 @@ internal static class MemberLookup
         static string Describe(MemberStatus node) => node.Id.Length > 0 ? $"{node.Id} ({Verdict.NameOf(node)})" : node.Address;
     }
 
+    /// <summary>Returns the route value of a member, or of a quarantined node that has left, which has only an ID.</summary>
+    /// <exception cref="CliException">No node matches, or several do.</exception>
+    public static string FindToRelease(ClusterStatus status, string text)
+    {
+        string[] departed = [.. status.ListDepartedInQuarantine().Select(each => each.Node).Where(id => IsPrefix(text, id))];
+        if (departed.Length == 0)
+        {
+            return ToRouteValue(Find(status.Nodes, text));
+        }
+
+        string[] ids = [.. departed, .. FindAll(status.Nodes, text).Select(node => node.Id)];
+        return ids is [var only]
+            ? Routes.Segment(only)
+            : throw new CliException($"'{text}' matches {ids.Length} nodes: choose one of {string.Join(", ", ids)}.");
+    }
+
     /// <summary>A host without a port means the default API port, or else the default cluster port.</summary>
     public static MemberStatus[] FindAll(IReadOnlyList<MemberStatus> nodes, string text)
     {
@@ -74,7 +90,7 @@ internal static class MemberLookup
     }
 
     /// <summary>What a route takes for a node. The status has no ID for a voter that the leader has never heard from.</summary>
-    public static string ToRouteValue(MemberStatus node) => Uri.EscapeDataString(node.Id.Length > 0 ? node.Id : node.Address);
+    public static string ToRouteValue(MemberStatus node) => Routes.Segment(node.Id.Length > 0 ? node.Id : node.Address);
 
     public static bool IsPrefix(string text, string id) =>
         text.Length > 0 && id.StartsWith(text, StringComparison.OrdinalIgnoreCase);

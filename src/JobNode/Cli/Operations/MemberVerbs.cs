@@ -7,6 +7,7 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Api;
+using JobNode.Client.Http;
 using JobNode.Client.Settings;
 using Spectre.Console;
 
@@ -34,7 +35,7 @@ internal static class MemberVerbs
             "jobnode members remove 10.0.0.4:5000");
         verb.DefineJson("Print the nodes of GET /status, a line of JSON.");
         verb.Add(CreateChange("remove", "Remove a node that is gone, and revoke it if it joined.", RemoveAsync));
-        verb.Add(CreateChange("release", "Release a node from quarantine so it gets work again.", ReleaseAsync));
+        verb.Add(CreateChange("release", "End a node's quarantine, and accept earlier results.", ReleaseAsync));
         return verb.WithApiAction(ListAsync);
     }
 
@@ -134,7 +135,8 @@ internal static class MemberVerbs
         MemberStatus meant = MemberLookup.Find(status.Nodes, text);
         if (!IsSelf(meant))
         {
-            string flag = meant.ApiAddress is null ? "" : $", with --node {meant.ApiAddress}";
+            string scheme = api.Connection.Nodes.Current.Scheme;
+            string flag = meant.ApiAddress is null ? "" : $", with --node {NodeAddress.ToArgument(meant.ApiAddress, scheme)}";
             throw new CliException(
                 $"nothing was stopped, because {api.Node} leads to the node {status.Node.Id} ({status.NameOfSelf()}). To stop "
                 + $"{Verdict.NameOf(meant)}, run this on its machine{flag}.");
@@ -164,8 +166,9 @@ internal static class MemberVerbs
 
     private static async Task ReleaseAsync(ParseResult parsed, ApiClient api, string text, CancellationToken cancellation)
     {
-        MemberStatus node = MemberLookup.Find((await MemberLookup.ReadStatusAsync(api, cancellation)).Nodes, text);
-        await api.ChangeAsync(parsed, HttpMethod.Post, $"{PathOf(node)}/release", cancellation, ApiClient.NewKey());
+        ClusterStatus status = await MemberLookup.ReadStatusAsync(api, cancellation);
+        string path = $"/members/{MemberLookup.FindToRelease(status, text)}/release";
+        await api.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey());
     }
 
     private static async Task RemoveAsync(ParseResult parsed, ApiClient api, string text, CancellationToken cancellation)
@@ -209,7 +212,7 @@ internal static class MemberVerbs
     {
         try
         {
-            await api.ChangeAsync(parsed, HttpMethod.Delete, $"/members/{Uri.EscapeDataString(name)}", cancellation);
+            await api.ChangeAsync(parsed, HttpMethod.Delete, $"/members/{Routes.Segment(name)}", cancellation);
             return true;
         }
         catch (JobNodeException failure) when (failure.Kind == "member-unknown")
@@ -274,7 +277,8 @@ internal static class MemberVerbs
                     return;
                 }
 
-                problem = $"it is still a voter: run 'jobnode members remove {node.Id} --node {api.Node}'. If the "
+                string url = api.Connection.Nodes.Current.OriginalString.TrimEnd('/');
+                problem = $"it is still a voter: run 'jobnode members remove {node.Id} --node {url}'. If the "
                     + "others have no majority, start it again instead.";
                 api.FailOver();
             }

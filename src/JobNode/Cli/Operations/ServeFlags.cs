@@ -102,8 +102,8 @@ internal sealed class ServeFlags(Verb verb)
         "--max-jobs-per-client", "The same limit for each client (default: half of --max-jobs).", 1, Limits.MaxJobs));
 
     private readonly Option<int?> _maxConnections = verb.Define(Flags.Number(
-        "--max-connections", "Maximum concurrent API connections (default: 4096, or a third of the open file "
-        + "limit if that is lower).", 8, 1_000_000));
+        "--max-connections", "Maximum concurrent API connections (default: by the memory, from 2048 at 512 MiB to 4096 at "
+        + "2 GiB; at most a third of the open file limit).", 8, 1_000_000));
 
     private readonly Option<long?> _maxMemory = verb.Define(Flags.Size(
         "--max-memory", "Near this much memory, evict history early, and then reject new jobs; 0: no limit "
@@ -119,7 +119,10 @@ internal sealed class ServeFlags(Verb verb)
         Flags.Size("--min-free-disk", "Reject new jobs while a majority of voters have less free space (default 256MiB)."));
 
     private readonly Option<TimeSpan?> _retention = verb.Define(Flags.Retention(
-        "--retention", "Expire pulled and cancelled jobs after this long, or 'never' (default 1d).", Retention.History));
+        "--retention",
+        "Expire pulled and cancelled jobs after this long, or 'never' (default 1d, but never for results of 1e9 iterations or "
+        + "more).",
+        Retention.History));
 
     private readonly Option<TimeSpan?> _retentionUnpulled = verb.Define(Flags.Retention(
         "--retention-unpulled", "Expire unpulled results after this long, or 'never' (default 0: never).", Retention.Unpulled));
@@ -238,6 +241,7 @@ internal sealed class ServeFlags(Verb verb)
             MaxIterations = parsed.GetValue(_maxIterations) ?? defaults.MaxIterations,
             MinFreeDiskBytes = parsed.GetValue(_minFreeDisk) ?? defaults.MinFreeDiskBytes,
             Retention = parsed.GetValue(_retention) ?? defaults.Retention,
+            KeepsLongJobs = parsed.GetValue(_retention) is null,
             RetentionUnpulled = parsed.GetValue(_retentionUnpulled) ?? defaults.RetentionUnpulled,
             DrainTarget = parsed.GetValue(_drainTarget) ?? defaults.DrainTarget,
             GivenSettings = [.. ClusterSetting.All.Select(setting => setting.Flag).Where(IsGiven)],

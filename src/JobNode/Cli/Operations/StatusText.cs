@@ -45,6 +45,7 @@ internal static class StatusText
             .. SummarizeVerdict(verdict),
             .. SummarizeQueue(status).Select(line => new Message(line)),
             .. SummarizeSetAside(status).Select(line => new Message(line)),
+            .. DescribeDepartedInQuarantine(status).Take(MaxNames).Select(line => new Message(line)),
         ];
         if (status.Nodes.Count > 0)
         {
@@ -94,6 +95,7 @@ internal static class StatusText
         }
 
         parts.AddRange(ListSetAside(status).Select(folder => new Message($"set aside {folder}")));
+        parts.AddRange(DescribeDepartedInQuarantine(status).Select(line => new Message(line)));
         parts.InsertRange(isTerminal ? parts.Count : afterNodes, WorkTables(jobs, clients ?? [], isSummary: isTerminal));
         return new Rows(parts);
     }
@@ -160,6 +162,12 @@ internal static class StatusText
             yield return $"New jobs will be paused if they are {rules}.";
         }
     }
+
+    /// <summary>These are no findings, because the cluster is well without them.</summary>
+    private static IEnumerable<string> DescribeDepartedInQuarantine(ClusterStatus status) =>
+        status.ListDepartedInQuarantine().Select(quarantine =>
+            $"Node {quarantine.Node} has left, but is still quarantined, so lists with earlier results are incomplete. To "
+            + $"accept those, run 'jobnode members release {quarantine.Node}'.");
 
     private static IEnumerable<string> ListSetAside(ClusterStatus status) =>
         status.Nodes.SelectMany(node => (node.SetAside ?? []).Select(path => $"{path} on {Verdict.NameOf(node)}"));

@@ -105,7 +105,7 @@ internal static class TokensVerb
     }
 
     private static string PathOf(string name) => name.Trim() is [var first, ..] && char.IsLetterOrDigit(first)
-        ? $"/tokens/{Uri.EscapeDataString(name.Trim())}"
+        ? $"/tokens/{Routes.Segment(name.Trim())}"
         : throw new CliException(ExitCode.Usage, "a client's name begins with a letter or a digit.");
 }
 

@@ -22,8 +22,6 @@ internal static class Batches
     public static async Task<BatchView> ReadAsync(ApiClient api, JobSelection selection, CancellationToken cancellation)
     {
         string name = Normalize(selection.Batch!);
-        string query = new JobSelection { Client = selection.Client }.AppendTo("");
-        string path = $"/batches/{Uri.EscapeDataString(name)}{query}";
 
         // A URL cannot have . or .. as a path segment.
         if (name is "." or "..")
@@ -31,6 +29,7 @@ internal static class Batches
             return await FindInListAsync(api, selection, cancellation);
         }
 
+        string path = new JobSelection { Client = selection.Client }.AppendTo($"/batches/{Routes.Segment(name)}");
         return await api.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
     }
 

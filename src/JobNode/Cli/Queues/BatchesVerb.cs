@@ -51,7 +51,7 @@ internal static class BatchesVerb
                 HumanFormat.Percent(batch.Progress),
                 $"{Batches.DoneOf(batch)}/{batch.Total}",
                 Terminal.ShortEstimate(batch.EtaSeconds),
-                $"{batch.Completed}",
+                $"{(batch.Secret ? 0 : batch.Completed)}",
                 DescribeOwners(batch.Owners ?? []));
         }
 

@@ -46,7 +46,7 @@ internal static class BulkVerbs
         SelectionFlags selection = new SelectionFlags(verb)
             .WithIds()
             .WithBatch("Select jobs in this batch.")
-            .WithClients("Select jobs")
+            .WithClients("Select jobs", "The default is only your own.")
             .WithSearch("Select jobs whose name contains this text.")
             .WithState(
                 "Select jobs in this state; pending means all unfinished ones.", [.. JobStates.Unfinished, JobStates.Superseded]);
@@ -105,6 +105,16 @@ internal static class BulkVerbs
         }
 
         string path = selection.AppendTo(route) + (selection.IsAllClients ? "&allClients=true" : "");
+
+        // Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must
+        // be able to lift a batch's pause for all clients.
+        if (selection.PrefersOwnJobs && verb != "resume")
+        {
+            CallerView caller = await parsed.RetryAsync(
+                () => api.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
+            path = new JobSelection { Client = caller.Name }.AppendTo(path);
+        }
+
         if (answers is not null)
         {
             await ConfirmAndChangeAsync(verb, path, selection.PrefersOwnJobs, answers, parsed, api, cancellation);
@@ -122,7 +132,7 @@ internal static class BulkVerbs
         if (verb == "cancel")
         {
             // Cancelling a single job is idempotent, so it needs no key.
-            await api.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}", cancellation);
+            await api.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Routes.Segment(id)}", cancellation);
             return;
         }
 

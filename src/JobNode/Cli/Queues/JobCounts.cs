@@ -14,6 +14,9 @@ internal readonly record struct JobCounts(long Pending, long Paused, long Comple
     /// <summary>How many of the results have failed at a consumer.</summary>
     public long AwaitingRetry { get; init; }
 
+    /// <summary>Further completed jobs, which belong to time locks.</summary>
+    public long Secret { get; init; }
+
     /// <summary>Counts by batch and client; the other filters do not apply.</summary>
     /// <exception cref="JobNodeException">The batch does not exist, or the request failed.</exception>
     public static async Task<JobCounts> ReadAsync(ApiClient api, JobSelection selection, CancellationToken cancellation)
@@ -21,8 +24,9 @@ internal readonly record struct JobCounts(long Pending, long Paused, long Comple
         if (selection.Batch is not null)
         {
             BatchView batch = await Batches.ReadAsync(api, selection, cancellation);
-            return new JobCounts(batch.Pending, batch.Paused, batch.Completed)
+            return new JobCounts(batch.Pending, batch.Paused, batch.Secret ? 0 : batch.Completed)
             {
+                Secret = batch.Secret ? batch.Completed : 0,
                 Batch = batch,
                 AwaitingRetry = batch.AwaitingRetry,
             };
@@ -35,6 +39,7 @@ internal readonly record struct JobCounts(long Pending, long Paused, long Comple
         return new JobCounts(rows.Sum(row => row.Pending), rows.Sum(row => row.Paused), rows.Sum(row => row.Completed))
         {
             AwaitingRetry = rows.Sum(row => row.AwaitingRetry),
+            Secret = rows.Sum(row => row.Secret),
         };
     }
 }

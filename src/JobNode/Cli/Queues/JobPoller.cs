@@ -20,7 +20,7 @@ internal sealed class JobPoller(
     ParseResult parsed, ApiClient api, IReadOnlyList<string> ids, ProgressTask bar, TimeSpan? timeout)
 {
     /// <summary>The most IDs that <c>GET /jobs</c> accepts.</summary>
-    private const int PageSize = 100;
+    public const int PageSize = 100;
 
     /// <summary>This many reads of single jobs are enough to hide the round-trip latency.</summary>
     private const int MaxConcurrentReads = 16;
@@ -73,6 +73,9 @@ internal sealed class JobPoller(
 
         throw job.Failure ?? new CliException(DescribeUnfinished(job.Id, job.View!));
     }
+
+    public static string DescribeSecret(string id) =>
+        $"job {id} belongs to a time lock: only the command that sent it can read its result.";
 
     private static string DescribeUnfinished(string id, JobView view)
     {
@@ -193,10 +196,10 @@ internal sealed class JobPoller(
     {
         try
         {
-            string path = $"/jobs/{Uri.EscapeDataString(job.Id)}{query}";
+            string path = $"/jobs/{Routes.Segment(job.Id)}{query}";
             job.Update(await api.GetAsync(path, ApiJson.Default.JobView, cancellation), _rounds);
         }
-        catch (JobNodeException failure) when (!failure.IsTransient)
+        catch (Exception failure) when (failure is CliException or JobNodeException { IsTransient: false })
         {
             job.Failure = failure;
         }
@@ -277,6 +280,11 @@ internal sealed class JobPoller(
         public void Update(JobView view, int round)
         {
             Round = round;
+            if (view.Secret)
+            {
+                Failure = new CliException(DescribeSecret(id));
+            }
+
             if (view.Result is null)
             {
                 Done = null;

@@ -19,6 +19,9 @@ internal sealed class JobScope(ParseResult parsed, ApiClient api, JobSelection s
 
     public JobSelection Selection { get; private set; } = selection;
 
+    /// <summary>Whether the default is the caller's own jobs even if it has none.</summary>
+    public bool IsOwnOnly { get; init; }
+
     /// <summary>Fixes the scope on the first call that reaches the leader.</summary>
     public async Task<JobSelection> FixAsync(CancellationToken cancellation)
     {
@@ -29,26 +32,19 @@ internal sealed class JobScope(ParseResult parsed, ApiClient api, JobSelection s
 
         try
         {
-            // Only the response header matters, so the list ends at the first job in any state.
-            bool hasJobs = false;
-            await api.SendAsync(
-                HttpMethod.Get,
-                new JobSelection { Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
-                cancellation,
-                ownJobs: true,
-                onHeaders: headers => hasJobs = headers.Contains(ApiHeaders.PreferenceApplied));
+            bool isOwn = IsOwnOnly || await HasJobsAsync(cancellation);
             CallerView caller = await api.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
             if (!caller.OwnJobsOnly)
             {
                 Selection = Selection with
                 {
-                    Client = hasJobs ? caller.Name : null,
-                    IsAllClients = !hasJobs,
+                    Client = isOwn ? caller.Name : null,
+                    IsAllClients = !isOwn,
                     IsDefaultScope = true,
                 };
             }
         }
-        catch (JobNodeException failure) when (!failure.IsTransient)
+        catch (JobNodeException failure) when (!failure.IsTransient && !IsOwnOnly)
         {
             // The command's own request explains the refusal better.
         }
@@ -67,5 +63,18 @@ internal sealed class JobScope(ParseResult parsed, ApiClient api, JobSelection s
             parsed.WriteNotice("this command covers the jobs of all clients, as it does if you have none"
                 + $"{(Selection.Batch is null ? "" : " in the batch")} when it starts. --client NAME would restrict it.");
         }
+    }
+
+    private async Task<bool> HasJobsAsync(CancellationToken cancellation)
+    {
+        // Only the response header matters, so the list ends at the first job in any state.
+        bool hasJobs = false;
+        await api.SendAsync(
+            HttpMethod.Get,
+            new JobSelection { Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
+            cancellation,
+            ownJobs: true,
+            onHeaders: headers => hasJobs = headers.Contains(ApiHeaders.PreferenceApplied));
+        return hasJobs;
     }
 }

@@ -8,7 +8,7 @@ namespace JobNode.Cli.Queues;
 
 /// <summary>
 /// The jobs that a command line selects, by ID or by filter. Without <c>--client</c> or <c>--all-clients</c>, a filter selects
-/// the caller's own jobs, or everybody's if the caller has none (<see cref="JobScope"/>).
+/// the caller's own jobs. Some commands select everybody's if the caller has none (<see cref="JobScope"/>).
 /// </summary>
 internal sealed record JobSelection
 {
@@ -43,6 +43,9 @@ internal sealed record JobSelection
 
     /// <summary>The flags that select the same cluster, batch and clients in a suggested command, with a leading space.</summary>
     public string AsFlags => BatchFlag + ClientFlag + Connection;
+
+    /// <summary>Like <see cref="AsFlags"/>, for a command that changes jobs, and so never covers all clients unasked.</summary>
+    public string AsChangeFlags => (IsAllClients ? this with { IsDefaultScope = false } : this).AsFlags;
 
     private string BatchFlag => Batch is null ? "" : $" {Shell.Flag("--batch", Batch)}";
 

@@ -25,6 +25,6 @@ internal static class PausedJobs
     {
         // 'resume' needs a filter, and the repeated flags omit a client that was chosen by default.
         bool repeatsFilter = selection is { Batch: not null } or { Client: not null, IsDefaultScope: false };
-        return $"jobnode resume{(repeatsFilter ? "" : " --state paused")}{selection.AsFlags}";
+        return $"jobnode resume{(repeatsFilter ? "" : " --state paused")}{selection.AsChangeFlags}";
     }
 }

@@ -109,7 +109,8 @@ internal sealed class ProofSaver
         string remedy = batch?.Batch is null
             ? $"To save them, download each from /jobs/ID/proof, such as /jobs/{first.Id}/proof. Next time, add --proofs DIR."
             : $"To save them, run: jobnode results{batch.AsFlags} --proofs DIR";
-        _parsed.WriteNotice($"the proofs of pulled results expire with them, after a day by default (--retention). {remedy}");
+        _parsed.WriteNotice("the proofs of pulled results expire with them, after a day by default (--retention), unless they "
+            + $"took a billion iterations. {remedy}");
     }
 
     private async Task<bool> TrySaveAnyAsync(
@@ -140,7 +141,7 @@ internal sealed class ProofSaver
     {
         try
         {
-            string path = $"/jobs/{Uri.EscapeDataString(job.Id)}/proof";
+            string path = $"/jobs/{Routes.Segment(job.Id)}/proof";
             RetryPolicy retries = Retry ?? Retries.ForRequest(_parsed);
             return await retries.RunAsync(() => _api.SendAsync(HttpMethod.Get, path, cancellation), cancellation);
         }

@@ -50,6 +50,12 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient api, JobScope sc
             parsed.WriteNotice($"{HumanFormat.Count(left.Completed, "more result is", "more results are")} left{ending}");
         }
 
+        if (left.Secret > 0 && (isEmpty || isAll))
+        {
+            parsed.WriteNotice($"{HumanFormat.Count(left.Secret, "result belongs", "results belong")} to a time lock, and no "
+                + "pull takes those. If it was abandoned, find its batch with 'jobnode batches', and cancel that.");
+        }
+
         // Whoever takes a few results off the whole queue expects other jobs to be running.
         bool expectsEveryResult = isBatch || isAll;
         if (left.Pending > 0 && expectsEveryResult)

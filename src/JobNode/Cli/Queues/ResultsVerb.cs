@@ -214,6 +214,11 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
             gaps.Add($"{HumanFormat.Count(last.Expired, "job has", "jobs have")} expired (--retention): {Resend}");
         }
 
+        if (last.Suspect is not null)
+        {
+            gaps.Add(last.Suspect);
+        }
+
         gaps.AddRange(Batches.DescribeSenders(senders, _selection.Batch!, _selection));
         bool isInProgress = _pending > 0 || senders.Count > 0;
         bool hasStoppedSender = senders.Any(sender => sender.Stopped);

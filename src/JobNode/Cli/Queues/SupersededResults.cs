@@ -48,7 +48,8 @@ internal static class SupersededResults
         if (unfinished > 0)
         {
             parsed.WriteNotice($"{HumanFormat.Count(unfinished, "superseded job is", "superseded jobs are")} unfinished, and "
-                + $"cannot be pulled yet. To cancel that, run: jobnode cancel --state {JobStates.Superseded}{batch.AsFlags}");
+                + "cannot be pulled yet. To cancel that, run: "
+                + $"jobnode cancel --state {JobStates.Superseded}{batch.AsChangeFlags}");
         }
     }
 }

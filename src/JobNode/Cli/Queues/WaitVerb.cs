@@ -148,7 +148,8 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient api, JobSelection s
             throw new CliException($"jobs of the batch were cancelled. {Batches.Describe(batch)}.");
         }
 
-        string advice = batch.Completed == 0 ? "" : $" To get the results, run: jobnode results{selection.AsFlags}";
+        bool hasResults = batch is { Completed: > 0, Secret: false };
+        string advice = hasResults ? $" To get the results, run: jobnode results{selection.AsFlags}" : "";
         parsed.WriteNotice($"{Batches.Describe(batch)}.{advice}");
         return 0;
 

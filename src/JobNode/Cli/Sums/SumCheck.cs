@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text.Unicode;
 using System.Threading.Channels;
 using JobNode.Cli.Chains;
 using JobNode.Cli.Http;
@@ -206,6 +207,11 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient api, VerifyOptions 
         try
         {
             return line.IsStandardInput ? FileSystem.Current.Open(StandardStream.Input) : FileSystem.Current.OpenRead(line.Path);
+        }
+        catch (FileNotFoundException missing) when (!Utf8.IsValid(line.Path))
+        {
+            // The file may well exist, and the list be in a code page, so --ignore-missing must not skip it.
+            throw new IOException("no such file, and its name in the list is not UTF-8: save the list as UTF-8", missing);
         }
         catch (FileNotFoundException missing) when (flags.IgnoresMissing)
         {

@@ -22,7 +22,7 @@ internal sealed class SumList
     /// </summary>
     private bool? _hasModes;
 
-    /// <param name="text">The list. It is in UTF-8, except perhaps for the names.</param>
+    /// <param name="text">The list. It is in UTF-8, except perhaps for the names, and has no NUL.</param>
     /// <param name="function">The only function to accept. By default, each digest's length selects one.</param>
     /// <param name="isStandardInput">Whether the list came from standard input, so that no line may name "-" as its file.</param>
     public SumList(ReadOnlySpan<byte> text, HashFunction? function, bool isStandardInput)
@@ -176,12 +176,6 @@ internal sealed class SumList
     /// <returns>The path, or null if the name is improperly formatted.</returns>
     private byte[]? ToPath(ReadOnlySpan<byte> name, bool isEscaped)
     {
-        // The system would end the path at a NUL, and so check only the first file of a list from 'sha512sum --zero'.
-        if (name.Contains((byte)0))
-        {
-            return null;
-        }
-
         byte[]? listed = isEscaped ? Unescape(name) : name.ToArray();
         if (listed is null)
         {

@@ -31,6 +31,9 @@ internal sealed class SumReport(ParseResult parsed, SumFlags flags, string listP
     /// <summary>The first name that could not be opened, and is an absolute path of Windows.</summary>
     private byte[]? _firstWindowsPath;
 
+    /// <summary>Whether a name that could not be opened seems to include the end of its line.</summary>
+    private bool _hasStrayLineEnd;
+
     public bool HasMatch => _matched > 0;
 
     public CheckedSum? FirstMismatch { get; private set; }
@@ -66,6 +69,7 @@ internal sealed class SumReport(ParseResult parsed, SumFlags flags, string listP
             _firstWindowsPath = sum.Line.Path;
         }
 
+        _hasStrayLineEnd |= sum.File.Error is not null && HasStrayLineEnd(sum.Line.Path);
         if (sum.File.Error == Ignored)
         {
             return;
@@ -142,9 +146,15 @@ internal sealed class SumReport(ParseResult parsed, SumFlags flags, string listP
         {
             parsed.WriteNotice($"{ListName}: no file was verified");
         }
-        else if (_unreadable == list.Lines.Count && _firstWindowsPath is null)
+        else if (_unreadable == list.Lines.Count && _firstWindowsPath is null && !_hasStrayLineEnd)
         {
             parsed.WriteNotice("no file could be read. Is this the directory in which the list was made?");
+        }
+
+        if (_hasStrayLineEnd)
+        {
+            parsed.WriteNotice("a name that was not found ends in a blank, or has a carriage return. If an editor has added "
+                + "those, remove the trailing blanks, and save the list with LF or CRLF line ends.");
         }
 
         if (_firstWindowsPath is not null)
@@ -160,6 +170,8 @@ internal sealed class SumReport(ParseResult parsed, SumFlags flags, string listP
         bool failsOnFormat = flags.IsStrict && list.Malformed.Count > 0;
         return _matched > 0 && _mismatched == 0 && _unreadable == 0 && _unproved == 0 && !failsOnFormat;
     }
+
+    private static bool HasStrayLineEnd(byte[] path) => path is [.., (byte)' ' or (byte)'\t'] || path.Contains((byte)'\r');
 
     /// <summary>Escapes a name for a verdict as sha512sum does: only if it contains a line feed.</summary>
     private static byte[] Escape(byte[] path)

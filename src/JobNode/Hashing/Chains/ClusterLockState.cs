@@ -21,7 +21,9 @@ internal sealed class ClusterLockState
     /// <summary>How many results in a row must agree.</summary>
     public const int Copies = 2;
 
-    private const string Header = "jobnode-lock-on-cluster 1";
+    /// <summary>Version 0.34 would send the chains of newer progress as ordinary jobs, so it must not know that header.</summary>
+    private const string Header = "jobnode-lock-on-cluster 2";
+    private const string HeaderWithoutKey = "jobnode-lock-on-cluster 1";
     private const string ClusterLabel = "cluster=";
 
     private readonly Chain[] _chains;
@@ -41,6 +43,9 @@ internal sealed class ClusterLockState
 
     /// <summary>The ID of the cluster that the chains were last sent to; empty if it had none.</summary>
     public string ClusterId { get; set; } = "";
+
+    /// <summary>The key of its secret jobs. Null if a version up to 0.34 has begun the lock, with ordinary jobs.</summary>
+    public string? Key { get; init; }
 
     public int Count => _chains.Length;
 
@@ -63,15 +68,20 @@ internal sealed class ClusterLockState
     /// <summary>Returns null if the text is corrupt, or is other progress.</summary>
     public static ClusterLockState? Parse(string text)
     {
-        if (ChecksummedText.Read(text, Header) is not [[_, _, var iterations, var cluster, .. var quarantines], .. var lines])
+        string[][]? withKey = ChecksummedText.Read(text, Header);
+        if ((withKey ?? ChecksummedText.Read(text, HeaderWithoutKey)) is not
+            [[_, _, var iterations, var cluster, .. var rest], .. var lines])
         {
             return null;
         }
 
+        string? key = withKey is null ? null : rest[0];
+        string[] quarantines = key is null ? rest : rest[1..];
         var state = new ClusterLockState(
             new Digest512[lines.Length], ulong.Parse(iterations, CultureInfo.InvariantCulture), quarantines)
         {
             ClusterId = cluster[ClusterLabel.Length..],
+            Key = key,
         };
         foreach ((int i, string[] line) in lines.Index())
         {
@@ -126,9 +136,14 @@ internal sealed class ClusterLockState
         return true;
     }
 
-    public override string ToString() => ChecksummedText.Write(_chains
-        .Select(chain => $"{chain.Start} {chain.Attempt} {chain.Epoch} {chain.Agreed} {chain.End}")
-        .Prepend(string.Join(' ', _quarantines.Prepend($"{Header} {Iterations} {ClusterLabel}{ClusterId}"))));
+    public override string ToString()
+    {
+        string settings = $"{Iterations} {ClusterLabel}{ClusterId}";
+        string start = Key is null ? $"{HeaderWithoutKey} {settings}" : $"{Header} {settings} {Key}";
+        return ChecksummedText.Write(_chains
+            .Select(chain => $"{chain.Start} {chain.Attempt} {chain.Epoch} {chain.Agreed} {chain.End}")
+            .Prepend(string.Join(' ', _quarantines.Prepend(start))));
+    }
 
     /// <param name="Start">Its input.</param>
     /// <param name="Attempt">How many jobs came before its current one.</param>

@@ -10,8 +10,6 @@ internal sealed class LockBuilder
 {
     private const string Header = "jobnode-lock-making 1";
 
-    private readonly int _copies;
-
     /// <param name="starts">The start of each chain.</param>
     /// <param name="iterations">The length of each chain.</param>
     /// <param name="copies">How many times each chain is computed.</param>
@@ -19,13 +17,15 @@ internal sealed class LockBuilder
     {
         Starts = starts;
         Iterations = iterations;
-        _copies = copies;
+        Copies = copies;
         Pieces = [.. Enumerable.Repeat(starts, copies).SelectMany(all => all).Select(CreatePiece)];
     }
 
     public Digest512[] Starts { get; }
 
     public ulong Iterations { get; }
+
+    public int Copies { get; }
 
     /// <summary>
     /// The remaining piece of each chain: all first copies, then all second copies. The caller stores its progress here.
@@ -35,8 +35,8 @@ internal sealed class LockBuilder
     /// <summary>The total number of iterations computed so far.</summary>
     public double Done => Pieces.Sum(piece => (double)piece.Done);
 
-    /// <summary>Returns a piece that covers an entire chain.</summary>
-    public ChainPiece CreatePiece(Digest512 start) => TimeLock.CreatePiece(start, 0, Iterations);
+    /// <summary>The final digest of each chain, once all pieces are finished.</summary>
+    public Digest512[] Ends => [.. Pieces.Take(Starts.Length).Select(piece => piece.Digest)];
 
     /// <summary>
     /// Returns null if the checksum does not match, since a corrupt digest would produce a lock that never opens.
@@ -62,7 +62,23 @@ internal sealed class LockBuilder
         static ulong ToNumber(string digits) => ulong.Parse(digits, CultureInfo.InvariantCulture);
     }
 
+    /// <summary>Restarts both copies of each chain whose results differ. All pieces must be finished.</summary>
+    /// <returns>The number of such chains.</returns>
+    public int RestartMismatched()
+    {
+        int lastCopy = Pieces.Length - Starts.Length;
+        int[] mismatched = [.. Enumerable.Range(0, Starts.Length).Where(i => Pieces[i].Digest != Pieces[lastCopy + i].Digest)];
+        foreach (int chain in mismatched)
+        {
+            Pieces[chain] = Pieces[lastCopy + chain] = CreatePiece(Starts[chain]);
+        }
+
+        return mismatched.Length;
+    }
+
     public override string ToString() => ChecksummedText.Write(
         Pieces.Select((piece, i) => $"{Starts[i % Starts.Length]} {piece.Done} {piece.Digest}")
-            .Prepend($"{Header} {Iterations} {_copies}"));
+            .Prepend($"{Header} {Iterations} {Copies}"));
+
+    private ChainPiece CreatePiece(Digest512 start) => TimeLock.CreatePiece(start, 0, Iterations);
 }

@@ -1,7 +1,9 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using JobNode.Api;
+using JobNode.Api.BulkEnqueue;
 using JobNode.Api.Enqueuing;
+using JobNode.Api.Memory;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
 using JobNode.Hashing.Kernels;
@@ -52,6 +54,7 @@ internal sealed class NodeMetrics : IDisposable
         AddNodes(view);
         AddProgress(view, node.GetRequiredService<StallTracker>());
         AddData(node);
+        AddAllowances(node);
         AddProcess();
 
         Gauge("lanes_busy", "Number of lanes currently computing a chain on this node", () => pool.LanesBusy);
@@ -249,6 +252,19 @@ internal sealed class NodeMetrics : IDisposable
         });
         Gauge("commit_stall_seconds", "Seconds that pending commands have had no reply", () => stalls.CommitStall.TotalSeconds);
         Gauge("disk_stall_seconds", "Seconds that the log has been waiting for the disk", () => stalls.DiskStall.TotalSeconds);
+    }
+
+    private void AddAllowances(IServiceProvider node)
+    {
+        var requests = node.GetRequiredService<MemoryAllowance>();
+        var responses = node.GetRequiredKeyedService<MemoryAllowance>(BulkResponseWriter.Budget);
+        Add("allowance_bytes", "Memory that large requests, or unread bulk responses, may hold", pool => pool.Capacity);
+        Add("allowance_used_bytes", "Memory that large requests, or unread bulk responses, hold", pool => pool.Load.UsedBytes);
+        Add("allowance_waiting_requests", "Number of requests that wait for memory", pool => pool.Load.Waiting);
+
+        void Add(string name, string description, Func<MemoryAllowance, long> read) => Gauges(name, description, () =>
+            (Measurement<long>[])
+                [new(read(requests), Tag("pool", "requests")), new(read(responses), Tag("pool", BulkResponseWriter.Budget))]);
     }
 
     /// <summary>Adds the log, snapshot and disk metrics.</summary>

@@ -132,12 +132,12 @@ internal sealed class Labels(Clients clients, BatchStore batches, Runs runs)
         }
     }
 
-    /// <summary>Hides a leased result from pulls on its batch, or makes it visible again.</summary>
-    public void MarkLeased(UInt128 job, bool isLeased)
+    /// <summary>Hides a leased or secret result from pulls on its batch, or makes it visible again.</summary>
+    public void MarkHidden(UInt128 job, bool isHidden)
     {
         if (Records.TryFind(job, out int slot) && batches.Find(Records[slot].Batch) is { } batch)
         {
-            batch.Jobs.SetState(Records[slot].Sequence, isLeased ? SequenceQueue.Hidden : JobState.Completed);
+            batch.Jobs.SetState(Records[slot].Sequence, isHidden ? SequenceQueue.Hidden : JobState.Completed);
         }
     }
 

@@ -15,8 +15,8 @@ internal sealed class Subqueue
 
     public void Remove(Table<JobRecord> jobs, int slot) => Queue.Remove(Find(jobs, slot), slot);
 
-    public void MarkLeased(Table<JobRecord> jobs, int slot, bool isLeased) =>
-        Queue.SetState(Find(jobs, slot), isLeased ? SequenceQueue.Hidden : JobState.None);
+    public void MarkHidden(Table<JobRecord> jobs, int slot, bool isHidden) =>
+        Queue.SetState(Find(jobs, slot), isHidden ? SequenceQueue.Hidden : JobState.None);
 
     /// <summary>
     /// Converts a position in the shared queue to one in <see cref="Queue"/>. A job has no room for a second sequence number, so

@@ -24,6 +24,10 @@ internal sealed class ClientResults
     /// <summary>The part of <see cref="Queue"/> that is in a batch, or null if that is empty.</summary>
     public SequenceQueue? InBatch(UInt128 batch) => _byBatch.GetValueOrDefault(batch)?.Queue;
 
+    /// <summary>Counts the part of <see cref="Queue"/> that is in these batches, by walking the smaller set.</summary>
+    public int CountIn(IReadOnlySet<UInt128> batches) =>
+        (batches.Count < _byBatch.Count ? batches : _byBatch.Keys.Where(batches.Contains)).Sum(key => InBatch(key)?.Count ?? 0);
+
     /// <param name="slot">A job that has just been appended to the shared queue of its state.</param>
     /// <param name="state">Its state.</param>
     /// <param name="batch">The key of a completed job's batch; otherwise zero.</param>
@@ -51,9 +55,9 @@ internal sealed class ClientResults
         }
     }
 
-    public void MarkLeased(Table<JobRecord> jobs, int slot, UInt128 batch, bool isLeased)
+    public void MarkHidden(Table<JobRecord> jobs, int slot, UInt128 batch, bool isHidden)
     {
-        this[JobState.Completed].MarkLeased(jobs, slot, isLeased);
-        _byBatch.GetValueOrDefault(batch)?.MarkLeased(jobs, slot, isLeased);
+        this[JobState.Completed].MarkHidden(jobs, slot, isHidden);
+        _byBatch.GetValueOrDefault(batch)?.MarkHidden(jobs, slot, isHidden);
     }
 }

@@ -136,7 +136,8 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, Clients client
         var outcome = new Outcome();
         foreach (ByteString id in command.Jobs)
         {
-            if (jobs.TryFindSlot(id.ToUInt128(), request, out int slot) && jobs[slot].State == JobState.Completed)
+            if (jobs.TryFindSlot(id.ToUInt128(), request, out int slot)
+                && jobs[slot] is { State: JobState.Completed, IsSecret: false })
             {
                 MarkPulled(slot);
                 outcome.Jobs.Add(new Job { Id = id });
@@ -247,6 +248,48 @@ internal sealed class Deliveries(JobStore jobs, JobQueues queues, Clients client
         }
 
         return budget;
+    }
+
+    /// <summary>Like <see cref="ExpirePulled"/>, from a pull on. Long jobs stay, and keep the records of their pulls.</summary>
+    public int ExpireShort(ulong firstPull, long beforeMs, int budget)
+    {
+        int spared = 0;
+        ulong cursor = firstPull;
+        while (budget > 0 && spared < Limits.MaxJobsPerCommand
+            && Pulls.NonEmpty.TryStep(isBackward: false, ref cursor, out int pullSlot, JobState.None)
+            && Pulls.Records[pullSlot].TimeMs < beforeMs)
+        {
+            int sparedBefore = spared;
+            foreach (int slot in FindPulledBy(Pulls.Records[pullSlot]))
+            {
+                if (jobs[slot].IsLong)
+                {
+                    spared++;
+                }
+                else if (budget > 0)
+                {
+                    jobs.Evict(slot);
+                    budget--;
+                }
+            }
+
+            if (budget > 0 && spared == sparedBefore)
+            {
+                Pulls.Remove(pullSlot);
+                budget--;
+            }
+        }
+
+        return budget;
+    }
+
+    /// <summary>Lazily enumerates the slots of a pull's retained jobs. The caller may evict each as it goes.</summary>
+    public IEnumerable<int> FindPulledBy(PullRecord pull)
+    {
+        for (ulong next = pull.FirstJob; queues.Pulled.TryNext(next, out next, out int slot) && next < pull.EndJob; next++)
+        {
+            yield return slot;
+        }
     }
 
     /// <summary>Evicts up to <paramref name="budget"/> results that were completed before a time, leased or not.</summary>

@@ -153,7 +153,7 @@ internal sealed class Leases
     {
         LeaseRecord lease = Records[leaseSlot];
         CountNack(lease, 1);
-        _queues.MarkLeased(jobSlot, lease.IsHidden);
+        _queues.MarkHidden(jobSlot, lease.IsHidden);
         if (lease.AwaitsRetry)
         {
             Retries.Add(leaseSlot, _jobs[jobSlot]);

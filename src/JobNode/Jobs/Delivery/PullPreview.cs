@@ -1,4 +1,5 @@
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Delivery;
@@ -25,6 +26,25 @@ internal readonly struct PullPreview(JobTables tables, long nowMs)
         }
 
         return false;
+    }
+
+    /// <summary>An upper bound of the results that a pull would return. A retry gets those of its first attempt.</summary>
+    public uint CountResults(Pull pull)
+    {
+        if (tables.Deliveries.Pulls.ResolveKey(pull.Clone(), nowMs) is { JobCount: > 0 } existing)
+        {
+            return existing.JobCount;
+        }
+
+        int top = (int)Math.Min(pull.Top, Limits.MaxJobsPerCommand);
+        int count = tables.Deliveries.Pulls.NextExpiry?.ExpiryMs <= nowMs ? top : 0;
+        foreach (UInt128 batch in LegacyKeys.BatchKeysOf(pull))
+        {
+            count += tables.Deliveries.Leases.Retries.Count(batch);
+            count += tables.Queues.FindResults(tables.FilterOf(batch, pull.Owner), pull.Newest).Take(top - count).Count();
+        }
+
+        return (uint)Math.Min(count, top);
     }
 
     /// <summary>

@@ -66,6 +66,9 @@ internal sealed class Pulls
     /// <summary>Empty pulls and ended leases, oldest first.</summary>
     public SequenceQueue Empty { get; } = new();
 
+    /// <summary>The oldest pull with results, or null.</summary>
+    public PullRecord? Oldest => NonEmpty.TryNext(0, out _, out int slot) ? Records[slot] : null;
+
     /// <summary>The earliest lease expiry in Unix ms and that lease's key, or null if there are no leases.</summary>
     public (long ExpiryMs, UInt128 Pull)? NextExpiry => _leasesByExpiry.Count == 0 ? null : _leasesByExpiry.Min;
 
@@ -121,23 +124,19 @@ internal sealed class Pulls
         while (low < high)
         {
             ulong middle = low + ((high - low) / 2);
-            if (!NonEmpty.TryNext(middle, out ulong found, out int slot))
-            {
-                return null;
-            }
 
-            PullRecord pull = Records[slot];
-            if (sequence < pull.FirstJob)
+            // The pull of a long job outlives later ones, so the queue has gaps, also at its end.
+            if (!NonEmpty.TryNext(middle, out ulong found, out int slot) || sequence < Records[slot].FirstJob)
             {
                 high = middle;
             }
-            else if (sequence >= pull.EndJob)
+            else if (sequence >= Records[slot].EndJob)
             {
                 low = found + 1;
             }
             else
             {
-                return pull;
+                return Records[slot];
             }
         }
 

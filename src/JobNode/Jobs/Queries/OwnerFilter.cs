@@ -3,7 +3,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs.Queries;
 
-/// <summary>The default filter, "my jobs if I have any". What a caller is allowed to do is not decided here.</summary>
+/// <summary>The default of reads and pulls, "my jobs if I have any". What a caller may do is not decided here.</summary>
 internal static class OwnerFilter
 {
     /// <summary>

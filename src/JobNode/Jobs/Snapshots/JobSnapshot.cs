@@ -18,24 +18,28 @@ internal sealed class JobSnapshot : IDisposable
 
     private readonly SnapshotHeader _header;
     private readonly SnapshotSection[] _sections;
+    private readonly Omission _omitted;
 
     /// <param name="tables">The state.</param>
     /// <param name="origin">The fields of the header that the state does not determine, such as the cluster.</param>
-    /// <param name="isBackup">Whether to put the nacks where older versions skip them (<see cref="BackupNacks"/>).</param>
+    /// <param name="isBackup">Whether to leave out the secret jobs, and to put the nacks where older versions skip them
+    /// (<see cref="BackupNacks"/>).</param>
     public JobSnapshot(JobTables tables, SnapshotHeader? origin = null, bool isBackup = false)
     {
         tables.Jobs.CheckCounts();
+        _omitted = isBackup ? Omission.OfSecretJobs(tables) : Omission.None;
+        Summary = (tables.Jobs.Count - _omitted.Jobs, tables.Checksum - _omitted.Checksum);
         _header = new SnapshotHeader(origin ?? new())
         {
             LastTimeMs = tables.LastTimeMs,
             DifferentResults = tables.DifferentResults,
-            Digest = tables.Checksum.ToBytes(),
-            Jobs = (uint)tables.Jobs.Count,
+            Digest = Summary.Checksum.ToBytes(),
+            Jobs = (uint)Summary.Jobs,
             Pulls = (uint)tables.Deliveries.Pulls.Records.Count,
-            Batches = (uint)tables.Batches.Count,
+            Batches = (uint)(tables.Batches.Count - _omitted.Batches.Count),
             Runs = (uint)tables.Runs.Count,
             LastRun = tables.Runs.LastNumber,
-            Labels = (uint)tables.Labels.Records.Count,
+            Labels = (uint)(tables.Labels.Records.Count - _omitted.Jobs),
             Leases = (uint)tables.Deliveries.Leases.Records.Count,
             RetryShiftMs = tables.Deliveries.Leases.Retries.ShiftMs,
             ProofPoints = (uint)tables.Jobs.Proofs.Points.Count,
@@ -58,11 +62,10 @@ internal sealed class JobSnapshot : IDisposable
         _header.Cancellations.Add(tables.Queues.Cancellations.All);
         _header.Consumers.Add(tables.Deliveries.Pulls.Consumers.All);
         tables.LegacyRules.WriteTo(_header);
-        Summary = (tables.Jobs.Count, tables.Checksum);
         if (isBackup && tables.Deliveries.Leases.HasNacks)
         {
             _header.Nacks = new BackupNacks { Digest = _header.Digest, RetryShiftMs = _header.RetryShiftMs };
-            _header.Digest = tables.ChecksumWithoutNacks.ToBytes();
+            _header.Digest = (tables.ChecksumWithoutNacks - _omitted.Checksum).ToBytes();
             _header.RetryShiftMs = 0;
         }
 
@@ -193,6 +196,7 @@ internal sealed class JobSnapshot : IDisposable
     {
         var message = new JobMessage();
         return TakeAll(jobs, (_, job) => (Job: job, Key: job.KeySlot == 0 ? default : keys.Take(job.KeySlot - 1)))
+            .Where(row => !row.Job.IsSecret || _omitted.Jobs == 0)
             .Select(row => message.Of(row.Job, row.Key));
     }
 
@@ -207,6 +211,11 @@ internal sealed class JobSnapshot : IDisposable
 
         foreach ((Label label, TextOverflow overflow) in TakeAll(labels, (_, label) => (label, TakeOverflow(label))))
         {
+            if (_omitted.Batches.Contains(label.Batch))
+            {
+                continue;
+            }
+
             yield return new SnapshotLabel
             {
                 Job = label.Job.ToBytes(),
@@ -232,6 +241,11 @@ internal sealed class JobSnapshot : IDisposable
         foreach ((BatchRecord batch, SavedTotals[] parts) in
             TakeAll(batches, (_, batch) => (batch, slots[batch.Key].Select(saved.Take).ToArray())))
         {
+            if (_omitted.Batches.Contains(batch.Key))
+            {
+                continue;
+            }
+
             var message = new SnapshotBatch
             {
                 Key = batch.Key.ToBytes(),

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using JobNode.Protocol;
 
 namespace JobNode.Jobs.Snapshots;
 
@@ -12,7 +13,7 @@ namespace JobNode.Jobs.Snapshots;
 internal sealed class MessageReader(Stream source)
 {
     private const int MaxFieldBytes = 1 << 20;
-    private const int MaxFields = 25;
+    private const int MaxFields = Job.IsSecretFieldNumber + 1;
 
     // These are the wire types of protobuf.
     private const ulong VarintType = 0;

@@ -45,9 +45,13 @@ internal static class SnapshotReader
 
         RestoreClients(tables, header);
         RestoreQueues(tables, header);
+        List<UInt128> secretJobs = [];
         for (uint remaining = header.Jobs; remaining > 0; remaining--)
         {
-            RestoreJob(tables, input);
+            if (RestoreJob(tables, input) is { IsSecret: true } job)
+            {
+                secretJobs.Add(job.Id);
+            }
         }
 
         tables.Jobs.IndexRestored();
@@ -55,6 +59,7 @@ internal static class SnapshotReader
         RestorePulls(tables, header, input);
         RestoreLabels(tables, header, input);
         tables.Queues.IndexRestored();
+        secretJobs.ForEach(id => tables.Jobs.IndexIfSecret(tables.Jobs.Records.Find(id)));
         RestoreLeases(tables, header, input);
         RestoreProofs(tables, header, input);
         RestoreTombstones(tables.Jobs.Tombstones, header, input);
@@ -186,7 +191,7 @@ internal static class SnapshotReader
         tables.Runs.IndexRestored();
     }
 
-    private static void RestoreJob(JobTables tables, MessageReader input)
+    private static JobRecord RestoreJob(JobTables tables, MessageReader input)
     {
         input.ReadFields();
         var state = (JobState)input.Varint(Job.StateFieldNumber);
@@ -215,11 +220,13 @@ internal static class SnapshotReader
             ClientNumber = (ushort)clientNumber,
             IsGlobalPriority = input.Varint(Job.IsGlobalPriorityFieldNumber) != 0,
             HasProof = input.Varint(Job.HasProofFieldNumber) != 0,
+            IsSecret = input.Varint(Job.IsSecretFieldNumber) != 0,
             PauseLevel = ReadPauseLevel(input),
         };
         UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
         UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();
         Require(tables.Jobs.Restore(record, key, fingerprint), "a job has an invalid sequence number");
+        return record;
     }
 
     private static PauseLevel ReadPauseLevel(MessageReader input)

@@ -190,6 +190,8 @@ internal sealed partial class ClusterMonitor(
 
         CheckDivergence(report);
         report.Totals = report.Members.ToTotals();
+        report.Quarantines.Add(quarantined.Values.Select(each => new Quarantine { Node = each.Node, SinceMs = each.SinceMs }));
+        report.Totals.Quarantined = (uint)quarantined.Count;
         report.Totals.LastQuarantineMs = quarantined.Values.Select(node => node.SinceMs).DefaultIfEmpty().Max();
         report.SetFedRate(view.Report, view.SinceReport);
         (report.Totals.HasNamedClients, report.Totals.LacksOldKeys) =
@@ -213,7 +215,7 @@ internal sealed partial class ClusterMonitor(
             return;
         }
 
-        settings.Resolve(others.Select(voter => NodeSettings.Parser.ParseFrom(voter.Member.Settings)));
+        settings.Resolve(Array.ConvertAll(others, voter => NodeSettings.Parser.ParseFrom(voter.Member.Settings)));
     }
 
     /// <summary>Sets the current job counts, the iterations left and the estimates.</summary>

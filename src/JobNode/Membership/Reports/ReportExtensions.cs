@@ -77,13 +77,19 @@ internal static class ReportExtensions
         report.Holdings = (uint)tables.Holdings;
         report.Refusals.Clear();
         report.Refusals.Add(Refusals.Of(tables, quota));
-        report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name));
+        report.Pauses.Clear();
+        report.Pauses.Add(tables.Pauses.All.Take(MaxListedPauses));
+        report.PausedWork = Describe(report.Pauses);
         int unlisted = tables.Pauses.All.Count - MaxListedPauses;
         if (unlisted > 0)
         {
             report.PausedWork += $"; and {unlisted} more";
         }
     }
+
+    /// <summary>Returns a copy that names only one client's pauses. Even a rule for all clients names somebody's batch.</summary>
+    public static Report ConfineTo(this Report report, string client) =>
+        new(report) { PausedWork = Describe(report.Pauses.Where(pause => pause.ClientName == client)) };
 
     /// <summary>
     /// Sets the fed rate: the hash rate that a saturated leader, which cannot hand out jobs fast enough for all lanes, keeps
@@ -121,10 +127,11 @@ internal static class ReportExtensions
             Alive = (uint)alive.Length,
             Workers = (uint)workers,
             UnreachableWorkers = (uint)(members.Count(member => !member.IsVoter) - workers),
-            Quarantined = (uint)members.Count(member => member.Quarantine.Length > 0),
             Threads = (uint)alive.Sum(member => member.Threads),
             FullRate = alive.Sum(member => member.FullRate),
             Rate = alive.Sum(member => member.Rate),
         };
     }
+
+    private static string Describe(IEnumerable<Pause> pauses) => string.Join("; ", pauses.Select(pause => pause.Name));
 }

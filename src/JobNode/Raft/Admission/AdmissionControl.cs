@@ -149,7 +149,7 @@ internal sealed class AdmissionControl(
         // every entry of a busy cluster would be followed by an eviction.
         long slack = room.SoftLimit / 100;
         long target = Math.Max(room.SoftLimit - slack, grace.Update(room, tables.Footprint, needsRoom: false));
-        return bytes > target + slack ? Eviction.Of(history.FindOld(tables, bytes - target), room.Reason) : null;
+        return bytes > target + slack ? Eviction.Of(history.FindOld(tables, bytes - target, protocol()), room.Reason) : null;
     }
 
     /// <summary>Whether the next job may be refused, and no history can be evicted for it.</summary>

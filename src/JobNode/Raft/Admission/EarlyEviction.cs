@@ -1,5 +1,6 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
+using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -13,6 +14,8 @@ internal sealed class EarlyEviction(EntryClock clock)
 {
     private static readonly TimeSpan MinAge = TimeSpan.FromMilliseconds(Limits.MinPulledRetentionMs);
 
+    private readonly LongResults _longResults = new();
+
     /// <summary>
     /// Where the search for cancelled jobs to bury (replace with tombstones) resumes. Those before this sequence number must stay
     /// (<see cref="JobTables.MayBury"/>).
@@ -22,28 +25,27 @@ internal sealed class EarlyEviction(EntryClock clock)
     /// <summary>What an evicted job frees at least, even if it leaves a tombstone.</summary>
     public static long MinJobBytes => Table<JobRecord>.ItemBytes + Table<KeyRecord>.ItemBytes - Table<Tombstone>.ItemBytes;
 
-    /// <summary>Returns a command that evicts the oldest history, if that is too old for a retry to need it.</summary>
-    public Command? FindOld(JobTables tables, long bytes)
+    /// <summary>
+    /// Returns a command that evicts the oldest history but for long results, if that is too old for a retry to need it.
+    /// </summary>
+    public Command? FindOld(JobTables tables, long bytes, uint protocol) =>
+        FindExpiry(tables, bytes, _longResults.FindOldestOtherPull(tables)) is { } expire
+            ? _longResults.Spare(tables, expire, protocol)
+            : null;
+
+    /// <summary>
+    /// Like <see cref="FindOld"/>, but resorts to recent cancellations, and last to long results. This is for a job that needs
+    /// room.
+    /// </summary>
+    public Command? FindAny(JobTables tables, long bytes, uint protocol)
     {
-        long?[] oldestOfEachKind = [tables.OldestPullMs, tables.OldestCancellationMs, tables.Jobs.Tombstones.OldestMs];
-        long oldEnoughMs = OldEnoughMs(tables);
-        if (oldestOfEachKind.Min() is not { } oldestMs || oldestMs >= oldEnoughMs)
+        if ((FindOld(tables, bytes, protocol) ?? FindCancelled(tables, bytes, protocol)) is { } command)
         {
-            return null;
+            return command;
         }
 
-        // Limit the command to the oldest hundredth of the eligible time span. It evicts one kind of record after the other, so
-        // with a later cutoff it would take recent records of one kind before older ones of the next.
-        long beforeMs = Math.Min(oldEnoughMs, oldestMs + Math.Max(1_000, (oldEnoughMs - oldestMs) / 100));
-        uint max = Math.Min(
-            CountToFree(tables, tables.Queues.Pulled, first: 0, bytes),
-            CountToFree(tables, tables.Queues.Cancelled, first: 0, bytes));
-        return new Command { Expire = new Expire { FinishedBeforeMs = beforeMs, Max = max } };
+        return FindExpiry(tables, bytes, tables.Deliveries.Pulls.Oldest) is { } expire ? new Command { Expire = expire } : null;
     }
-
-    /// <summary>Like <see cref="FindOld"/>, but resorts to recent cancellations. This is for a job that needs room.</summary>
-    public Command? FindAny(JobTables tables, long bytes, uint protocol) =>
-        FindOld(tables, bytes) ?? FindCancelled(tables, bytes, protocol);
 
     /// <summary>
     /// Returns a command that evicts the oldest cancelled jobs, however recent, and keeps their keys. Keys that no retry needs
@@ -81,6 +83,24 @@ internal sealed class EarlyEviction(EntryClock clock)
         }
 
         return null;
+    }
+
+    private Expire? FindExpiry(JobTables tables, long bytes, PullRecord? oldestPull)
+    {
+        long?[] oldestOfEachKind = [oldestPull?.TimeMs, tables.OldestCancellationMs, tables.Jobs.Tombstones.OldestMs];
+        long oldEnoughMs = OldEnoughMs(tables);
+        if (oldestOfEachKind.Min() is not { } oldestMs || oldestMs >= oldEnoughMs)
+        {
+            return null;
+        }
+
+        // Limit the command to the oldest hundredth of the eligible time span. It evicts one kind of record after the other, so
+        // with a later cutoff it would take recent records of one kind before older ones of the next.
+        long beforeMs = Math.Min(oldEnoughMs, oldestMs + Math.Max(1_000, (oldEnoughMs - oldestMs) / 100));
+        uint max = Math.Min(
+            CountToFree(tables, tables.Queues.Pulled, oldestPull?.FirstJob ?? 0, bytes),
+            CountToFree(tables, tables.Queues.Cancelled, first: 0, bytes));
+        return new Expire { FinishedBeforeMs = beforeMs, Max = max };
     }
 
     /// <summary>No retry needs what was pulled or cancelled before this time.</summary>

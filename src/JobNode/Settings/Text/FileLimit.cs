@@ -46,6 +46,13 @@ internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
     public string Size => MaxBytes < 1 << 20 ? $"{MaxBytes >> 10} KiB" : $"{MaxBytes >> 20} MiB";
 }
 
-/// <summary>A file exceeds its <see cref="FileLimit"/>.</summary>
-internal sealed class FileTooLargeException(string path, FileLimit limit) : IOException(
-    $"{(path == "-" ? "standard input" : path)} is too large: {limit.Noun} has at most {limit.Size}. {limit.Advice}");
+/// <summary>A file can be read, but is not of the kind that its <see cref="FileLimit"/> describes.</summary>
+internal sealed class FileContentException(string path, string fault)
+    : IOException($"{(path == "-" ? "standard input" : path)} {fault}")
+{
+    public static FileContentException TooLarge(string path, FileLimit limit) =>
+        new(path, $"is too large: {limit.Noun} has at most {limit.Size}. {limit.Advice}");
+
+    public static FileContentException NotText(string path, FileLimit limit, string reason) =>
+        new(path, $"cannot be read as {limit.Noun}: {reason}");
+}

@@ -33,6 +33,16 @@ internal static class HumanFormat
         _ => $"{Compact(seconds / 86_400)} days",
     };
 
+    /// <summary>Like <see cref="Duration"/>, but rounds down, for a time that somebody relies on as a lower bound.</summary>
+    public static string DurationFloor(double seconds) => seconds switch
+    {
+        < 1 => "less than a second",
+        < 120 => $"{Math.Floor(seconds):0} s",
+        < 5400 => $"{Math.Floor(seconds / 60):0} min",
+        < 2 * Day => (Math.Floor(seconds / 360) / 10).ToString("0.0", CultureInfo.InvariantCulture) + " h",
+        _ => $"{Math.Floor(seconds / Day):0} days",
+    };
+
     public static string AwaitingRetry(long results) => $"{Count(results, "result awaits", "results await")} a retry";
 
     /// <summary>Spells a duration out exactly, such as "1 hour and 30 minutes".</summary>

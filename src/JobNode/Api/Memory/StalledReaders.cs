@@ -1,0 +1,41 @@
+using JobNode.Platform;
+using JobNode.Settings;
+using Microsoft.AspNetCore.Connections.Features;
+
+namespace JobNode.Api.Memory;
+
+/// <summary>Kestrel limits only the average rate, so a client that reads nothing could hold a megabyte for an hour.</summary>
+internal static class StalledReaders
+{
+    private const int ChecksPerTimeout = 10;
+
+    /// <summary>Awaits the sending of an answer. If that holds memory, disconnects a client that stops receiving it.</summary>
+    public static Task DisconnectIfStalledAsync(this HttpContext http, Task sending) =>
+        http.Response.ContentLength > RequestMemory.FreeBytes ? WatchAsync(http, sending) : sending;
+
+    /// <remarks>
+    /// Completed writes are no measure of progress: the kernel takes them in such large steps that a client at 8 KB/s would seem
+    /// to stall.
+    /// </remarks>
+    private static async Task WatchAsync(HttpContext http, Task sending)
+    {
+        TimeSpan interval = http.RequestServices.GetRequiredService<NodeOptions>().IdleTimeout / ChecksPerTimeout;
+        var connection = http.Features.Get<IConnectionSocketFeature>();
+        long before = 0;
+        int idleChecks = 0;
+        while (!sending.IsCompleted && connection is not null)
+        {
+            long bytes = Tcp.CountAcknowledgedBytes(connection.Socket);
+            idleChecks = bytes > 0 && bytes == before ? idleChecks + 1 : 0;
+            before = bytes;
+            if (idleChecks == ChecksPerTimeout)
+            {
+                http.Abort();
+            }
+
+            await sending.WaitAsync(interval, http.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        await sending;
+    }
+}
