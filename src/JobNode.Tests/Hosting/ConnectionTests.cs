@@ -1,12 +1,15 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using JobNode.Api;
 using JobNode.Hosting;
 using JobNode.Platform;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 
 namespace JobNode.Tests.Hosting;
@@ -79,6 +82,47 @@ public sealed class ConnectionTests
         idle.ForEach(client => client.Dispose());
         await Wait.UntilAsync(
             () => same.GetAsync(cluster.Api(0, "/jobs")).Result.IsSuccessStatusCode, "connections are available again");
+    }
+
+    [Fact]
+    public async Task Beyond_the_limit_of_uploads_only_large_enqueues_are_refused()
+    {
+        Needs.Linux();
+        const int Large = 17 << 10;
+        var limits = new ConnectionLimits(max: 4, heapBytes: 0, TimeProvider.System, NullLogger<ConnectionLimits>.Instance);
+        using var arrived = new SemaphoreSlim(0);
+        var released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using WebApplication server = await LocalServer.StartAsync(
+            app =>
+            {
+                app.Use(ConnectionLimits.CheckAsync);
+                app.MapPost("/slow", _ => HoldAsync()).CountAsUpload();
+                app.MapPost("/enqueue", _ => Task.CompletedTask).CountAsUpload();
+                app.MapPost("/ack", _ => Task.CompletedTask);
+            },
+            listen: limits.UseOn);
+        using HttpClient uploader = ClientAt("127.0.0.1");
+        using HttpClient other = ClientAt("127.0.0.2");
+        Task<HttpStatusCode>[] uploads = [PostAsync(uploader, "/slow", Large), PostAsync(uploader, "/slow", Large)];
+        await arrived.WaitAsync(HangTimeout);
+        await arrived.WaitAsync(HangTimeout);
+
+        Assert.Equal(HttpStatusCode.OK, await PostAsync(other, "/enqueue", 16 << 10));
+        Assert.Equal(HttpStatusCode.OK, await PostAsync(other, "/ack", Large));
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, await PostAsync(other, "/enqueue", Large));
+
+        released.SetResult();
+        Assert.All(await Task.WhenAll(uploads), status => Assert.Equal(HttpStatusCode.OK, status));
+        Assert.Equal(HttpStatusCode.OK, await PostAsync(other, "/enqueue", Large));
+
+        Task HoldAsync()
+        {
+            arrived.Release();
+            return released.Task;
+        }
+
+        async Task<HttpStatusCode> PostAsync(HttpClient client, string path, int bytes) =>
+            (await client.PostAsync(server.Urls.Single() + path, new ByteArrayContent(new byte[bytes]))).StatusCode;
     }
 
     [Theory]

@@ -59,7 +59,8 @@ internal static class ApiRegistration
             .AddSingleton(provider =>
                 new MessageLanes(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
             .AddSingleton(MemoryAllowance.Of(options))
-            .AddKeyedSingleton(BulkResponseWriter.Budget, new MemoryAllowance(MemoryAllowance.Of(options).Capacity / 2))
+            .AddKeyedSingleton(BulkResponseWriter.Budget, (provider, _) =>
+                new MemoryAllowance(provider.GetRequiredService<MemoryAllowance>().Capacity / 2))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
             .AddSingleton<ConfigGate>()

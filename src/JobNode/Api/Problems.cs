@@ -223,7 +223,7 @@ internal static class Problems
         retryAfterSeconds: 30);
 
     public static Problem TooManyConnections() => new("too-many-connections", 503, "Too many connections",
-        "The connection limit for this node or for your address has been reached: close some connections, or use another node.",
+        "This node, or your address, has reached its limit of connections or uploads: open fewer at once, or use another node.",
         retryAfterSeconds: 5);
 
     public static Problem Overloaded() => new("overloaded", 503, "Node overloaded",

@@ -3,42 +3,50 @@ using JobNode.Api;
 using JobNode.Platform;
 using JobNode.Security;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace JobNode.Hosting;
 
 /// <summary>
-/// Limits a port's connections, and the share that one address may hold. A connection over a limit is still accepted for a few
-/// seconds, to serve a health check or an actionable error.
+/// Limits a port's connections, the share that one address may hold, and how many of them may carry an upload. A connection over
+/// a limit is still served for a few seconds, so that it gets a health check or an actionable error.
 /// </summary>
-internal sealed class ConnectionLimits(int max, TimeProvider time, ILogger<ConnectionLimits> logger)
+internal sealed class ConnectionLimits(int max, long heapBytes, TimeProvider time, ILogger<ConnectionLimits> logger)
 {
-    /// <summary>The heap per API connection at which a half-full queue and a crowd of uploads fit together, even over TLS.
+    /// <summary>
+    /// The heap per upload at which a half-full queue and a crowd fit together. Outside the allowance, an upload holds its
+    /// read-ahead, up to 128 KiB of its body, and 75 KiB for TLS.
     /// </summary>
-    private const int HeapBytesPerConnection = 384 << 10;
+    private const int HeapBytesPerUpload = 384 << 10;
+
+    /// <summary>A body of one TLS record or less adds little to its connection, and does not count as an upload.</summary>
+    private const int SmallBodyBytes = 16 << 10;
 
     private const int MaxOverflow = 64;
     private static readonly TimeSpan OverflowLifetime = TimeSpan.FromSeconds(5);
-    private static readonly object OverflowKey = new();
 
     private readonly RejectionLog _rejections = new(logger, time);
+    private readonly long _maxUploads = Math.Max(heapBytes / HeapBytesPerUpload, PerAddress(max));
+
+    /// <summary>Guards the fields below.</summary>
     private readonly Lock _lock = new();
     private readonly Dictionary<IPAddress, int> _byAddress = [];
     private readonly List<ConnectionContext> _overflow = [];
     private int _count;
+    private int _uploads;
 
     /// <summary>The cluster port's limit, and the highest default of the API port.</summary>
     public static int Ceiling => (int)Math.Min(4096, ResourceLimits.OpenFiles / 3);
 
     /// <summary>
-    /// The default of <c>--max-connections</c>. A small node gets up to twice as many, so that from a container of 512 MiB on,
-    /// it has 2,048, and one address has 1,024.
+    /// The default of <c>--max-connections</c>. A small node gets up to twice as many connections as uploads, so that from a
+    /// container of 512 MiB on, it has 2,048, and one address has 1,024.
     /// </summary>
     public static int DefaultFor(long heapBytes)
     {
-        long affordable = heapBytes / HeapBytesPerConnection;
-        return (int)Math.Min(Math.Max(affordable, Math.Min(2048, 2 * affordable)), Ceiling);
+        long uploads = heapBytes / HeapBytesPerUpload;
+        return (int)Math.Min(Math.Max(uploads, Math.Min(2048, 2 * uploads)), Ceiling);
     }
 
     /// <summary>A quarter, but up to half where that is needed for the 1,024 that clients count on.</summary>
@@ -46,36 +54,53 @@ internal sealed class ConnectionLimits(int max, TimeProvider time, ILogger<Conne
 
     public void UseOn(ListenOptions port) => port.Use(next => connection => ServeAsync(connection, next));
 
-    /// <summary>Middleware that limits an overflow connection to one request, and rejects all but health checks.</summary>
+    /// <summary>Middleware that counts uploads. An overflow connection gets one request, and only a health check is served.
+    /// </summary>
     public static Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        if (http.Features.Get<IConnectionItemsFeature>()?.Items.ContainsKey(OverflowKey) != true)
+        Accepted accepted = http.Features.GetRequiredFeature<Accepted>();
+        if (accepted.IsOverflow)
         {
-            return next(http);
+            http.Response.Headers.Connection = "close";
+            return http.IsServedOnOverflow() ? next(http) : Problems.TooManyConnections().ExecuteAsync(http);
         }
 
-        http.Response.Headers.Connection = "close";
-        if (http.IsServedOnOverflow())
+        bool isUpload = http.Request.ContentLength is not <= SmallBodyBytes && http.IsUploadRoute();
+        return isUpload ? accepted.Limits.ServeUploadAsync(http, next, accepted.Connection) : next(http);
+    }
+
+    private static IPAddress AddressOf(ConnectionContext connection) =>
+        (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
+
+    private async Task ServeUploadAsync(HttpContext http, RequestDelegate next, ConnectionContext connection)
+    {
+        if (!TryBeginUpload(connection))
         {
-            return next(http);
+            http.Response.Headers.Connection = "close";
+            await Problems.TooManyConnections().ExecuteAsync(http);
+            return;
         }
 
-        return Problems.TooManyConnections().ExecuteAsync(http);
+        try
+        {
+            await next(http);
+        }
+        finally
+        {
+            using Lock.Scope scope = _lock.EnterScope();
+            _uploads--;
+        }
     }
 
     private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
-        IPAddress address = (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
+        IPAddress address = AddressOf(connection);
         bool isOverflow = !TryAccept(connection, address);
         try
         {
             using CancellationTokenSource? timeout = isOverflow ? new CancellationTokenSource(OverflowLifetime, time) : null;
-            if (timeout is not null)
-            {
-                connection.Items[OverflowKey] = true;
-                timeout.Token.Register(connection.Abort);
-            }
-
+            timeout?.Token.Register(connection.Abort);
+            connection.Features.Set(new Accepted(this, connection, isOverflow));
             await next(connection);
         }
         finally
@@ -100,7 +125,27 @@ internal sealed class ConnectionLimits(int max, TimeProvider time, ILogger<Conne
         string reason = isAddressFull
             ? $"it has {fromAddress} connections, the most that one address may have"
             : $"this port has reached its limit of {_count} connections";
-        _rejections.Write(address, reason);
+        AddToOverflow(connection, reason);
+        return false;
+    }
+
+    /// <returns>False if there are too many, and the connection has joined the overflow instead.</returns>
+    private bool TryBeginUpload(ConnectionContext connection)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        if (_uploads < _maxUploads)
+        {
+            _uploads++;
+            return true;
+        }
+
+        AddToOverflow(connection, $"this node has reached its limit of {_uploads} uploads");
+        return false;
+    }
+
+    private void AddToOverflow(ConnectionContext connection, string reason)
+    {
+        _rejections.Write(AddressOf(connection), reason);
         if (_overflow.Count == MaxOverflow)
         {
             // Health checks finish quickly, so the oldest connection is probably idle.
@@ -109,15 +154,14 @@ internal sealed class ConnectionLimits(int max, TimeProvider time, ILogger<Conne
         }
 
         _overflow.Add(connection);
-        return false;
     }
 
     private void Release(ConnectionContext connection, IPAddress address, bool isOverflow)
     {
         using Lock.Scope scope = _lock.EnterScope();
+        _overflow.Remove(connection);
         if (isOverflow)
         {
-            _overflow.Remove(connection);
             return;
         }
 
@@ -128,4 +172,7 @@ internal sealed class ConnectionLimits(int max, TimeProvider time, ILogger<Conne
             _byAddress.Remove(address);
         }
     }
+
+    /// <summary>The feature through which a request finds its connection.</summary>
+    private sealed record Accepted(ConnectionLimits Limits, ConnectionContext Connection, bool IsOverflow);
 }

@@ -70,14 +70,14 @@ internal static class NodeApp
                 // An HTTP/2 connection carries 100 requests, and Kestrel buffers their bodies before any limit of ours applies.
                 port.Protocols = HttpProtocols.Http1;
                 int max = options.MaxConnections ?? ConnectionLimits.DefaultFor(MemoryShares.HeapBytes);
-                new ConnectionLimits(max, time, logger).UseOn(port);
+                new ConnectionLimits(max, MemoryShares.HeapBytes, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Api);
                 certificates.UseOnApiPort(port);
             });
             PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {
                 port.Protocols = HttpProtocols.Http2;
-                new ConnectionLimits(ConnectionLimits.Ceiling, time, logger).UseOn(port);
+                new ConnectionLimits(ConnectionLimits.Ceiling, MemoryShares.HeapBytes, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Cluster);
                 certificates.UseOnClusterPort(port);
             });

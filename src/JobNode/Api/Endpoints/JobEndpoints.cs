@@ -37,7 +37,7 @@ internal static class JobEndpoints
 
     public static void MapJobs(this IEndpointRouteBuilder routes)
     {
-        routes.MapMethods("/enqueue", ["PUT", "POST"], EnqueueAsync).RequireScope("enqueue")
+        routes.MapMethods("/enqueue", ["PUT", "POST"], EnqueueAsync).RequireScope("enqueue").CountAsUpload()
             .WithMetadata(JobField.ParametersOf(Places.Query))
             .WithName("Enqueue")
             .WithSummary("Enqueue a job")
