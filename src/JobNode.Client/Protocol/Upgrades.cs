@@ -4,9 +4,9 @@ namespace JobNode.Client.Protocol;
 internal static class Upgrades
 {
     /// <summary>What everything says that meets an older node.</summary>
-    public const string Advice = "Stop all nodes and start them with this version, or upgrade the cluster to 0.16 first.";
+    public const string Advice = "Stop all nodes and start them with this version, or upgrade the cluster to 0.34 first.";
 
-    private static readonly Version Oldest = new(0, 14);
+    private static readonly Version Oldest = new(0, 30);
 
     public static bool IsTooOld(string? version) => Version.TryParse(version, out Version? parsed) && parsed < Oldest;
 

@@ -27,16 +27,16 @@ public sealed class ClientCommandsTests
             .BuildServiceProvider();
         var http = new DefaultHttpContext { RequestServices = services };
         var old = new Command { Release = "nobody" };
-        var nack = new Command { Nack = new Nack { Key = UInt128.One.ToBytes(), Jobs = { UInt128.One.ToBytes() } } };
+        var newer = new Command { ExpireShort = new ExpireShort { Expire = new Expire { Max = 1 } } };
 
         // Until the protocol is known, only the commands that depend on it wait.
         Assert.Single(await SendAsync(old));
-        Task<IReadOnlyList<Outcome>> waiting = SendAsync(old, nack);
-        voters.SetProtocol(LogProtocol.Nacks);
+        Task<IReadOnlyList<Outcome>> waiting = SendAsync(old, newer);
+        voters.SetProtocol(LogProtocol.LongResults);
         Assert.Equal(2, (await waiting).Count);
 
-        voters.SetProtocol(LogProtocol.Nacks - 1);
-        ProblemException refusal = await Assert.ThrowsAsync<ProblemException>(() => SendAsync(old, nack, old));
+        voters.SetProtocol(LogProtocol.LongResults - 1);
+        ProblemException refusal = await Assert.ThrowsAsync<ProblemException>(() => SendAsync(old, newer, old));
         Assert.Equal(StatusCodes.Status501NotImplemented, refusal.Problem.Status);
 
         Task<IReadOnlyList<Outcome>> SendAsync(params Command[] commands) =>

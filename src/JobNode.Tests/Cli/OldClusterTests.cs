@@ -3,10 +3,10 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary>The CLI works with clusters from 0.14 on.</summary>
+/// <summary>The CLI works with clusters from 0.30 on.</summary>
 public sealed class OldClusterTests : IDisposable
 {
-    private const string Advice = "Stop all nodes and start them with this version, or upgrade the cluster to 0.16 first.";
+    private const string Advice = "Stop all nodes and start them with this version, or upgrade the cluster to 0.34 first.";
 
     private readonly TempPath _file = TempPath.CreateFile();
 
@@ -26,14 +26,14 @@ public sealed class OldClusterTests : IDisposable
         node.Status = TestStatus.StatusOf(TestStatus.Node("a", "leader"), TestStatus.Node("b") with { Version = "0.13.0" });
         CliRun run = await node.RunAsync(command.Replace("FILE", _file, StringComparison.Ordinal));
         Assert.Equal((1, ""), (run.Code, run.Output));
-        Assert.Equal($"jobnode: b is too old: it runs jobnode 0.13.0, which is older than 0.14. {Advice}\n", run.Errors);
+        Assert.Equal($"jobnode: b is too old: it runs jobnode 0.13.0, which is older than 0.30. {Advice}\n", run.Errors);
         Assert.Empty(node.Calls);
     }
 
     [Theory]
     [InlineData("0.8.2", "path-unknown", 404, Advice)]
     [InlineData("0.13.0", "parameter-invalid", 400, Advice)]
-    [InlineData("0.14.0", "parameter-invalid", 400, "does not support this: upgrade it.")]
+    [InlineData("0.30.0", "parameter-invalid", 400, "does not support this: upgrade it.")]
     public async Task An_unknown_request_is_explained_by_the_version(string version, string problem, int status, string error)
     {
         await using FakeNode node = await FakeNode.StartAsync(

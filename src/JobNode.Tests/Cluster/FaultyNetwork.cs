@@ -1,9 +1,6 @@
-using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.Net;
-using Google.Protobuf;
 using JobNode.Harness;
-using JobNode.Protocol;
 using JobNode.Raft.DotNext;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -45,9 +42,6 @@ internal sealed class FaultyNetwork(int seed)
 
     /// <summary>Whether any node has started to send a snapshot.</summary>
     public bool HasSentSnapshot { get; private set; }
-
-    /// <summary>Whether greetings omit the log protocol, as those of versions up to 0.14 do.</summary>
-    public bool HidesProtocols { get; set; }
 
     /// <summary>Sees every HTTP request between nodes.</summary>
     public Action<HttpRequestMessage>? OnRequest { get; set; }
@@ -128,23 +122,6 @@ internal sealed class FaultyNetwork(int seed)
 
     private ThrottledStream Throttle(int from, int to, Stream connection) =>
         new(connection, BandwidthOf(from, to), BandwidthOf(to, from));
-
-    /// <summary>Rewrites a gRPC message: one byte of flags, four of length, and a <see cref="GreetReply"/>.</summary>
-    private static async Task<Stream> HideProtocolAsync(Stream body, CancellationToken token)
-    {
-        using var received = new MemoryStream();
-        await body.CopyToAsync(received, token);
-        if (received.Length == 0)
-        {
-            return Stream.Null;
-        }
-
-        GreetReply reply = GreetReply.Parser.ParseFrom(received.ToArray().AsSpan(5));
-        reply.Protocol = 0;
-        byte[] frame = [0, 0, 0, 0, 0, .. reply.ToByteArray()];
-        BinaryPrimitives.WriteInt32BigEndian(frame.AsSpan(1), frame.Length - 5);
-        return new MemoryStream(frame);
-    }
 
     private void Deliver(int from, int to, string message, string content)
     {
@@ -240,11 +217,6 @@ internal sealed class FaultyNetwork(int seed)
                 {
                     // The link may be cut while the response is still streaming.
                     Stream body = await response.Content.ReadAsStreamAsync(linked.Token);
-                    if (network.HidesProtocols && request.RequestUri.AbsolutePath == "/jobnode.Nodes/Greet")
-                    {
-                        body = await HideProtocolAsync(body, linked.Token);
-                    }
-
                     var content = new StreamContent(new ResponseStream(body, linked.Token));
                     foreach ((string name, IEnumerable<string> values) in response.Content.Headers)
                     {

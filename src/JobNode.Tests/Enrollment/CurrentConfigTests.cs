@@ -91,7 +91,7 @@ public sealed class CurrentConfigTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_leader_from_before_stored_config_confirms_that_there_is_none_and_requests_share_a_lease()
+    public async Task Requests_share_the_leaders_confirmation_of_the_config()
     {
         const int Requests = 200;
         int fetches = 0;
@@ -100,7 +100,6 @@ public sealed class CurrentConfigTests : IAsyncDisposable
             if (request.RequestUri!.AbsolutePath == FetchPath)
             {
                 Interlocked.Increment(ref fetches);
-                request.RequestUri = new Uri($"{request.RequestUri}OfALaterVersion");
             }
         };
         await _cluster.StartAsync(0);
@@ -119,7 +118,7 @@ public sealed class CurrentConfigTests : IAsyncDisposable
     private async Task StartWorkerAsync()
     {
         await _cluster.StartAsync(1);
-        await Wait.UntilAsync(() => _cluster.Get<VoterSet>(1).Supports(LogProtocol.Config), "it has a report");
+        await Wait.UntilAsync(() => _cluster.Get<VoterSet>(1).Supports(LogProtocol.Oldest), "it has a report");
     }
 
     /// <summary>Commands still reach the leader.</summary>

@@ -180,7 +180,7 @@ public sealed class GrantTests
             1, adapt: (options, _) => options with { ApiTokenFile = $"{options.DataDirectory}.tokens" });
         await File.WriteAllTextAsync(cluster.OptionsOf(0).ApiTokenFile!, $"{Listed} admin the-operator-of-the-file");
         await cluster.StartAsync();
-        await Wait.UntilAsync(() => cluster.Get<VoterSet>(0).Supports(LogProtocol.Config), "it has a report");
+        await Wait.UntilAsync(() => cluster.Get<VoterSet>(0).Supports(LogProtocol.Oldest), "it has a report");
         string stored = Succeed(await RunAsync("tokens add ana --scopes admin", Listed));
 
         foreach (string text in (string[])[Listed, "the-operator-of-the-file"])

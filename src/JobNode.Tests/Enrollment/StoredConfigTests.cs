@@ -109,7 +109,7 @@ public sealed class StoredConfigTests
 
         Assert.NotEqual(without, machine.Tables.Checksum);
         Assert.Equal(machine.Tables.Config.Current, JobSnapshot.Read(new MemoryStream(file.ToArray())).Config.Current);
-        Assert.Equal("0.26", JobSnapshot.ReadHeader(new MemoryStream(file.ToArray())).NeededVersion);
+        Assert.Equal("0.30", JobSnapshot.ReadHeader(new MemoryStream(file.ToArray())).NeededVersion);
     }
 
     [Fact]

@@ -48,9 +48,8 @@ public sealed class ComputeOnlyCommandsTests
     {
         var nack = new Nack { Key = Number(1), Jobs = { Number(2) } };
 
-        Assert.True(ComputeOnlyCommands.Allows(new Command { Nack = nack }, LogProtocol.Nacks));
-        Assert.False(ComputeOnlyCommands.Allows(new Command { NackAhead = nack }, LogProtocol.Nacks));
-        Assert.False(ComputeOnlyCommands.Allows(new Command { Nack = nack, Protocol = LogProtocol.Current }, LogProtocol.Nacks));
+        Assert.True(ComputeOnlyCommands.Allows(new Command { NackAhead = nack }, LogProtocol.Oldest));
+        Assert.False(ComputeOnlyCommands.Allows(new Command { Nack = nack, Protocol = LogProtocol.Current }, LogProtocol.Oldest));
         Assert.True(ComputeOnlyCommands.Allows(new Command { Cancel = Number(1), IsConfined = true }, protocol: 0));
     }
 

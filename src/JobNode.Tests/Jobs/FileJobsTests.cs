@@ -6,7 +6,6 @@ namespace JobNode.Tests.Jobs;
 
 public sealed class FileJobsTests
 {
-    /// <summary>While a cluster is upgraded, its nodes send both forms.</summary>
     [Fact]
     public void One_command_for_many_files_does_what_one_for_each_does()
     {
@@ -19,8 +18,7 @@ public sealed class FileJobsTests
             for (int step = 0; step < 300; step++)
             {
                 (long timeMs, Command command) = (commands.NextTimeMs(), commands.Next());
-                IEnumerable<Command> parts =
-                    command.EnqueueFiles is null ? [command] : LogProtocol.ToEnqueues(command.EnqueueFiles, LogProtocol.Runs);
+                IEnumerable<Command> parts = command.EnqueueFiles is null ? [command] : Split(command.EnqueueFiles);
                 ApplyResult one = together.Apply(new Entry { TimeMs = timeMs, Commands = { command } });
                 ApplyResult many = apart.Apply(new Entry { TimeMs = timeMs, Commands = { parts } });
 
@@ -59,4 +57,11 @@ public sealed class FileJobsTests
         var file = new Job { Digest = RandomCommands.Digest(1) };
         Assert.Equal(3, Command.WeightOf([new() { EnqueueFiles = RandomCommands.FileJobsOf(file, file) }, new()]));
     }
+
+    private static IEnumerable<Command> Split(FileJobs files) => files.Names.Select((name, i) =>
+    {
+        var job = new Job(files.Settings) { Name = name };
+        files.RowAt(i).CopyTo(job);
+        return LogProtocol.ToEnqueue(job);
+    });
 }

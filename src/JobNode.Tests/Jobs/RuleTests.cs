@@ -52,12 +52,8 @@ public sealed partial class RuleTests
     }
 
     [Fact]
-    public void Nodes_get_only_commands_that_they_understand() => Assert.Equal(
-        (3U, 4U, 5U, 6U, 7U, 8U, 9U, 9U, 10U, 11U, 12U, 14U, 15U, 16U, 17U, 17U, 18U, 18U),
-        (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps, LogProtocol.NamedClients,
-            LogProtocol.HashFunctions, LogProtocol.Files, LogProtocol.Runs, LogProtocol.CheapChains, LogProtocol.FileRows,
-            LogProtocol.EarlyEviction, LogProtocol.Replacing, LogProtocol.Tombstones, LogProtocol.Config, LogProtocol.Nacks,
-            LogProtocol.RetriesAhead, LogProtocol.TombstoneExpiry, LogProtocol.SecretJobs, LogProtocol.LongResults));
+    public void Nodes_get_only_commands_that_they_understand() =>
+        Assert.Equal((17U, 18U, 18U), (LogProtocol.Oldest, LogProtocol.SecretJobs, LogProtocol.LongResults));
 
     /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)

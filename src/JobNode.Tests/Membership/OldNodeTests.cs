@@ -2,7 +2,6 @@ using Google.Protobuf;
 using Grpc.Core;
 using JobNode.Hashing.Kernels;
 using JobNode.Hosting;
-using JobNode.Hosting.Legacy;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -17,18 +16,18 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace JobNode.Tests.Membership;
 
-/// <summary>Rolling upgrades work from 0.14 on. A node that meets an older one explains how to upgrade.</summary>
+/// <summary>A node that meets one before 0.30 explains how to upgrade.</summary>
 public sealed class OldNodeTests
 {
-    private const string Advice = "older than 0.14. Stop all nodes and start them with this version, or upgrade the cluster "
-        + "to 0.16 first.";
+    private const string Advice = "older than 0.30. Stop all nodes and start them with this version, or upgrade the cluster "
+        + "to 0.34 first.";
 
     [Theory]
-    [InlineData("0.13.0", 7, true)]
+    [InlineData("0.29.0", 16, true)]
     [InlineData("0.2.0", 0, true)]
-    [InlineData("0.14.0", 8, false)]
+    [InlineData("0.30.0", 17, false)]
     [InlineData("", 0, false)] // A placeholder for a voter that has not connected yet.
-    public void Versions_before_0_14_are_incompatible(string version, uint protocol, bool isIncompatible) => Assert.Equal(
+    public void Versions_before_0_30_are_incompatible(string version, uint protocol, bool isIncompatible) => Assert.Equal(
         isIncompatible, LogProtocol.FindIncompatibility(new Member { Version = version, Protocol = protocol }) is not null);
 
     [Fact]
@@ -60,17 +59,17 @@ public sealed class OldNodeTests
     }
 
     [Theory]
-    [InlineData(404, true)]
-    [InlineData(405, false)] // Version 0.14, whose greeting has no protocol either.
-    public async Task A_node_looks_for_old_peers_before_it_opens_its_log(int sendersStatus, bool isOld)
+    [InlineData(0U, true)]
+    [InlineData(16U, true)]
+    [InlineData(17U, false)]
+    public async Task A_node_looks_for_old_peers_before_it_opens_its_log(uint protocol, bool isOld)
     {
         await using WebApplication peer = await LocalServer.StartAsync(
             app =>
             {
-                app.MapGet("/api/senders", http => Results.StatusCode(sendersStatus).ExecuteAsync(http));
                 app.MapPost("/jobnode.Nodes/Greet", async http =>
                 {
-                    byte[] reply = new GreetReply { Address = "old:5001", Leader = "old:5001" }.ToByteArray();
+                    byte[] reply = new GreetReply { Address = "old:5001", Leader = "old:5001", Protocol = protocol }.ToByteArray();
                     http.Response.ContentType = "application/grpc";
                     await http.Response.Body.WriteAsync((byte[])[0, 0, 0, 0, (byte)reply.Length, .. reply]);
                     http.Response.AppendTrailer("grpc-status", "0");
@@ -97,5 +96,5 @@ public sealed class OldNodeTests
         }
     }
 
-    private static Member OldNode() => new() { Id = "old", Address = "10.0.0.9:5001", Version = "0.13.0", Protocol = 7 };
+    private static Member OldNode() => new() { Id = "old", Address = "10.0.0.9:5001", Version = "0.29.0", Protocol = 16 };
 }

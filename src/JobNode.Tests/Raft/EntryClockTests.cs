@@ -15,15 +15,12 @@ public sealed class EntryClockTests
 
     private long RealMs => _real.GetUtcNow().ToUnixTimeMilliseconds();
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void No_clock_jump_restart_or_leader_change_shortens_a_lease(bool mayMoveLeases)
+    [Fact]
+    public void No_clock_jump_restart_or_leader_change_shortens_a_lease()
     {
         double[] jumps = [0, 2, -2, 45, -45, 1_000, -1_000, 30_000_000];
         var random = new Random(505);
-        SimulatedVoter[] voters =
-            [.. Enumerable.Range(0, 3).Select(_ => new SimulatedVoter(_real, _log) { MayMoveLeases = mayMoveLeases })];
+        SimulatedVoter[] voters = [.. Enumerable.Range(0, 3).Select(_ => new SimulatedVoter(_real, _log))];
         SimulatedVoter leader = voters[0];
         Complete(leader);
         (long leasedMs, int leases) = (0, 0);
@@ -89,20 +86,6 @@ public sealed class EntryClockTests
 
         AssertLeaseExpiresAfter(Lease - TimeSpan.FromSeconds(1), voter);
         Assert.Equal(RealMs, voter.Tables.LastTimeMs);
-    }
-
-    [Fact]
-    public void With_older_voters_the_log_time_catches_up_once_all_leases_have_expired()
-    {
-        var voter = new SimulatedVoter(_real, _log) { MayMoveLeases = false };
-        Complete(voter);
-        Assert.True(TryLease(voter));
-        _real.Advance(TimeSpan.FromHours(9));
-        voter.Restart();
-
-        AssertLeaseExpiresAfter(Lease, voter);
-        Assert.Equal(RealMs, voter.Tables.LastTimeMs);
-        Assert.DoesNotContain(_log, entry => entry.Commands[0].HasJumpMs);
     }
 
     [Fact]

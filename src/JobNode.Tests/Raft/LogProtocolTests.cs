@@ -18,30 +18,28 @@ namespace JobNode.Tests.Raft;
 public sealed class LogProtocolTests
 {
     [Theory]
-    [InlineData("3 3 3", 3)]
-    [InlineData("3 3 2", 2)]
-    [InlineData("3 3 0", 0)] // The third voter has never reported.
-    [InlineData("3 3 3 worker:2", 3)]
-    [InlineData("3 3 3 joining:2", 2)]
-    [InlineData("joining:3", 3)]
-    [InlineData("worker:3", 0)]
+    [InlineData("18 18 18", 18)]
+    [InlineData("18 18 17", 17)]
+    [InlineData("18 18 18 worker:17", 18)]
+    [InlineData("18 18 18 joining:17", 17)]
+    [InlineData("joining:18", 18)]
+    [InlineData("worker:18", 0)]
     public void The_negotiated_protocol_is_the_lowest_of_the_voters_and_the_learner(string nodes, uint common)
     {
         Report report = ReportOf(nodes);
         LogProtocol.Negotiate(report, "joining", required: 0);
         Assert.Equal(common, report.Totals.Protocol);
 
-        // If the state already has leases, all voters must support them.
-        LogProtocol.Negotiate(report, "joining", required: LogProtocol.LeasesAndProofs);
-        Assert.Equal(LogProtocol.LeasesAndProofs, report.Totals.Protocol);
+        // If the state already has secret jobs, all voters must support them.
+        LogProtocol.Negotiate(report, "joining", required: LogProtocol.SecretJobs);
+        Assert.Equal(LogProtocol.SecretJobs, report.Totals.Protocol);
     }
 
     [Theory]
-    [InlineData("8 8 7", 8)]
-    [InlineData("8 8 0", 8)]
-    [InlineData("8 7 7", 7)]
-    [InlineData("8 8 4 4", 4)]
-    [InlineData("9 9 7", 8)]
+    [InlineData("18 18 16", 17)]
+    [InlineData("18 18 0", 17)] // The third voter has never reported.
+    [InlineData("18 16 16", 16)]
+    [InlineData("17 17 8 8", 8)]
     public void A_majority_does_not_wait_for_a_voter_that_can_only_return_upgraded(string nodes, uint common)
     {
         Report report = ReportOf(nodes);
@@ -180,40 +178,6 @@ public sealed class LogProtocolTests
         Assert.Equal(
             "10.0.0.2:5000, which runs jobnode 0.5.0",
             new[] { new Member { Protocol = LogProtocol.Current }, old }.FindOutdated());
-    }
-
-    [Fact]
-    [SystemTest]
-    public async Task Leases_proofs_and_functions_are_rejected_until_all_voters_are_known_to_support_them()
-    {
-        await using var cluster = new ClusterUnderTest(3);
-        (cluster.Network.BrokenPath, cluster.Network.HidesProtocols) = ("/jobnode.Nodes/Work", true);
-        await cluster.StartAsync();
-        HttpResponseMessage response = new();
-        foreach ((HttpMethod method, string path) in (IEnumerable<(HttpMethod, string)>)[
-            (HttpMethod.Post, "/pullCompleted?top=1&lease=9s"), (HttpMethod.Put, "/enqueue?iterations=3&proof=true"),
-            (HttpMethod.Put, $"/enqueue?iterations=3&hash={HashFunction.All[^1]}")])
-        {
-            // With the job stream broken, only the leader knows the other nodes, and leadership may move.
-            await Wait.UntilAsync(
-                async () => (response = await SendAsync(method, path)).StatusCode != HttpStatusCode.ServiceUnavailable,
-                () => "the leader knows the others");
-            await OneNode.AssertProblemAsync(response, 501, "node-outdated", "version yet. Nothing was changed. Upgrade that");
-        }
-
-        cluster.Network.BrokenPath = null;
-        await Wait.UntilAsync(
-            async () => (await SendAsync(HttpMethod.Post, "/pullCompleted?top=1&lease=9s")).IsSuccessStatusCode,
-            () => "leases work");
-
-        async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path)
-        {
-            using var request = new HttpRequestMessage(method, cluster.Api(await cluster.WaitForLeaderAsync(), path))
-            {
-                Content = new StringContent("x"),
-            };
-            return await cluster.Http.SendAsync(request);
-        }
     }
 
     /// <param name="nodes">One word per node: a voter's protocol, or name:protocol for a non-voter.</param>

@@ -27,9 +27,6 @@ internal sealed class SimulatedVoter
 
     public JobTables Tables => _machine.Tables;
 
-    /// <summary>Whether all voters support <see cref="LogProtocol.TimeJumps"/>.</summary>
-    public bool MayMoveLeases { get; init; } = true;
-
     public void Restart() => (_machine, _applied, Clock) = (new(), 0, new EntryClock(new DebouncedClock(Wall)));
 
     /// <returns>The outcome of the last applied command, or null if there was nothing to apply.</returns>
@@ -50,7 +47,7 @@ internal sealed class SimulatedVoter
     {
         CatchUp();
         var entry = new Entry { Commands = { command } };
-        Clock.Stamp(entry, Tables, MayMoveLeases);
+        Clock.Stamp(entry, Tables);
         _log.Add(entry);
         Wall.Advance(commitLatency);
         return CatchUp()!;

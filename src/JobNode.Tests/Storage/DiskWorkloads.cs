@@ -305,8 +305,12 @@ internal static class DiskWorkloads
             Assert.Equal(_oldId, await File.ReadAllTextAsync(Path.Combine(old, "node-id")));
             foreach (string part in (string[])["journal", "log", "voters"])
             {
-                Assert.Equal((part, true, isOld), (part, Path.Exists($"{old}/{part}"), Path.Exists($"{node}/{part}")));
+                Assert.Equal((part, true, isOld), (part, HoldsData($"{old}/{part}"), HoldsData($"{node}/{part}")));
             }
+
+            // A recovered node's journal has only its version marker.
+            static bool HoldsData(string path) => File.Exists(path)
+                || (Directory.Exists(path) && Directory.GetFiles(path).Any(file => new FileInfo(file).Length > 0));
         }
 
         protected virtual Task ChangeAsync(string node)

@@ -80,25 +80,25 @@ public sealed class NewerDataTests : IDisposable
     }
 
     [Theory]
-    [InlineData(LogProtocol.Oldest, LogProtocol.Current, false)]
-    [InlineData(LogProtocol.Runs, LogProtocol.Replacing, false)]
-    [InlineData(LogProtocol.Runs, LogProtocol.VersionMarkers, true)]
-    public void The_marker_waits_for_a_newer_feature_and_for_the_last_voter(uint used, uint ofVoters, bool isMarked)
+    [InlineData(false, LogProtocol.Oldest - 1, null)]
+    [InlineData(false, LogProtocol.Oldest, "0.30")]
+    [InlineData(false, LogProtocol.Current, "0.30")]
+    [InlineData(true, 0U, "0.35")]
+    public void The_marker_waits_for_the_floor_and_rises_only_with_a_newer_command(bool isNewer, uint ofVoters, string? version)
     {
         using var directory = new DataDirectory(DataPath);
         Directory.CreateDirectory(directory.Journal);
         var voters = new VoterSet(directory);
         var guard = new DowngradeGuard(directory, voters);
-        Command command = used == LogProtocol.Runs ? new() { BeginRun = new() } : new() { UseFairLimits = true };
+        Command command = isNewer ? new() { ExpireShort = new() } : new() { NackAhead = new() };
 
         guard.OnApplied(new Entry { Commands = { command } });
         voters.SetProtocol(ofVoters);
         guard.WriteMarker();
 
-        Assert.Equal(isMarked ? new Version(0, 23) : null, VersionMarker.Read(directory.Journal));
+        Assert.Equal(version, VersionMarker.Read(directory.Journal)?.ToString());
     }
 
-    /// <summary><c>make upgrade</c> shows that the old versions do exit.</summary>
     [Fact]
     public void The_lines_that_stop_old_versions_stay_until_the_log_is_set_aside()
     {
@@ -118,15 +118,11 @@ public sealed class NewerDataTests : IDisposable
     }
 
     [Fact]
-    public async Task A_running_cluster_marks_every_voter_once_a_newer_feature_is_used()
+    public async Task A_running_cluster_marks_every_voter_even_while_it_is_idle()
     {
-        await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { Threads = 1 });
+        await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
-        await cluster.EnqueueAsync(0, iterations: 1_000);
-        Assert.All(cluster.Running, node => Assert.Null(cluster.Get<DataDirectory>(node).NeededVersion));
-
-        await cluster.EnqueueAsync(0, iterations: 2);
 
         await Wait.UntilAsync(
             () => cluster.Running.All(node => VersionMarker.Read(cluster.Get<DataDirectory>(node).Journal) is not null),
@@ -136,7 +132,8 @@ public sealed class NewerDataTests : IDisposable
     [Fact]
     public void Every_protocol_has_its_own_version_and_this_build_can_read_the_newest()
     {
-        Version[] versions = [.. Enumerable.Range(8, (int)LogProtocol.Current - 7).Select(p => LogProtocol.VersionOf((uint)p))];
+        IEnumerable<uint> protocols = Enumerable.Sequence(LogProtocol.Oldest, LogProtocol.Current, step: 1U);
+        Version[] versions = [.. protocols.Select(LogProtocol.VersionOf)];
         Assert.Equal(versions.Distinct().Order(), versions);
         Assert.True(versions[^1] <= Version.Parse(BuildInfo.Version));
     }

@@ -271,11 +271,6 @@ internal static class Problems
         + "then send the job again after ten minutes, when pulled jobs can be evicted.",
         retryAfterSeconds: 30);
 
-    public static Problem TooManyBatches() => new("too-many-batches", 507, "Too many batches",
-        $"Until every voter runs jobnode 0.14, the limit is {LegacyRules.MaxBatches} batches, and a batch counts until all its "
-        + "jobs have expired (--retention): upgrade the voters, or send the job with an existing batch or none.",
-        retryAfterSeconds: 30);
-
     public static Problem TooManyClients() => new("too-many-clients", 507, "Too many clients",
         $"The cluster has reached its limit of {Limits.MaxClients} clients with jobs, and a client counts until its last job has "
         + "expired (--retention): try again later, or share a token name with a client that has jobs.",

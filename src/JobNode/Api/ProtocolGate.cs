@@ -6,13 +6,13 @@ using JobNode.Runtime;
 
 namespace JobNode.Api;
 
-/// <summary>Rejects requests that need a <see cref="LogProtocol"/> feature which some voter lacks.</summary>
-internal sealed class ProtocolGate(VoterSet voters, ClusterView view, NodeConditions conditions, TimeProvider time)
+/// <summary>Rejects requests that need a <see cref="LogProtocol"/> feature which some voter lacks, and all new commands
+/// until the <see cref="ProtocolFloor"/> is reached.</summary>
+internal sealed class ProtocolGate(
+    VoterSet voters, ProtocolFloor floor, ClusterView view, NodeConditions conditions, TimeProvider time)
 {
     /// <summary>This is long enough for all nodes to connect to a new leader.</summary>
     private static readonly TimeSpan NegotiationTimeout = TimeSpan.FromSeconds(3);
-
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
     /// <summary>An endpoint filter. It must precede the <see cref="LeaderProxy"/>, since old leaders lack the route.</summary>
     public Func<EndpointFilterInvocationContext, EndpointFilterDelegate, ValueTask<object?>> Require(uint feature) =>
@@ -22,11 +22,9 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterView view, NodeCondit
             return await next(context);
         };
 
-    public bool Allows(uint feature) => voters.Supports(feature);
-
     /// <exception cref="ProblemException">A voter does not support the feature, or that is not known yet.</exception>
     public Task RequireAsync(uint feature, CancellationToken token) =>
-        voters.Supports(feature) ? Task.CompletedTask : AwaitNegotiationAsync(feature, token);
+        Allows(feature) ? Task.CompletedTask : AwaitNegotiationAsync(feature, token);
 
     /// <summary>Requires every feature that the commands use. Unless a voter is older than this node, it reads none of them.
     /// </summary>
@@ -46,18 +44,15 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterView view, NodeCondit
         return RequireAsync(required, token);
     }
 
+    private bool Allows(uint feature) => feature <= LogProtocol.Oldest ? floor.IsReached : voters.Supports(feature);
+
     private async Task AwaitNegotiationAsync(uint feature, CancellationToken token)
     {
-        long startedAt = time.GetTimestamp();
-        while (!voters.Supports(feature))
+        await voters.Negotiated.WaitAsync(NegotiationTimeout, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        token.ThrowIfCancellationRequested();
+        if (!Allows(feature))
         {
-            bool isNegotiated = voters.Protocol >= LogProtocol.Oldest;
-            if (isNegotiated || time.GetElapsedTime(startedAt) > NegotiationTimeout)
-            {
-                throw new ProblemException(ExplainRefusal());
-            }
-
-            await Task.Delay(PollInterval, time, token);
+            throw new ProblemException(ExplainRefusal());
         }
     }
 

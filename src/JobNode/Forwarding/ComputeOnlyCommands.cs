@@ -39,9 +39,8 @@ internal static class ComputeOnlyCommands
     /// newer one would stop an older voter.</param>
     public static bool Allows(Command command, uint protocol)
     {
-        // Assume at least LogProtocol.Config, because a new leader may not know the voters' versions yet. That is safe: the
-        // sender is an enrolled node, and enrollment requires that protocol.
-        uint supported = Math.Max(protocol, LogProtocol.Config);
+        // A new leader may not know the voters' versions yet, but logs nothing below the floor.
+        uint supported = Math.Max(protocol, LogProtocol.Oldest);
         return IsValid(command)
             && IsClient(command.Caller)
             && Math.Max(command.Protocol, LogProtocol.RequiredBy(command)) <= supported;

@@ -1,5 +1,4 @@
 using JobNode.Health;
-using JobNode.Hosting.Legacy;
 using JobNode.Jobs;
 using JobNode.Membership.Addresses;
 using JobNode.Membership.Joining;

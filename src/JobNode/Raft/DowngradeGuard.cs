@@ -16,12 +16,10 @@ internal sealed class DowngradeGuard(DataDirectory directory, VoterSet voters)
     public bool IsMarkerDue => Needed > directory.NeededVersion;
 
     /// <summary>
-    /// The version that the marker must name, or null if none is needed yet. Versions up to 0.22 exit on any marker, even if they
-    /// could read the data. So the marker is written only once no voter runs such a version. Until then, an upgraded voter can
-    /// still be downgraded.
+    /// The version that the marker must name, or null if none is needed yet. Until a majority of the voters has been upgraded,
+    /// this one can still go back to their version, so opening the data must not mark it.
     /// </summary>
-    private Version? Needed =>
-        Math.Max(_used, voters.Protocol) >= LogProtocol.VersionMarkers ? LogProtocol.MarkerFor(_used) : null;
+    private Version? Needed => voters.Negotiated.IsCompleted || _used > LogProtocol.Oldest ? LogProtocol.VersionOf(_used) : null;
 
     public void OnApplied(Entry entry)
     {

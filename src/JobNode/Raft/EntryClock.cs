@@ -61,25 +61,14 @@ internal sealed class EntryClock(DebouncedClock clock)
     /// by the same amount.</summary>
     /// <param name="entry">The entry, with its commands already added.</param>
     /// <param name="tables">The state after all earlier entries.</param>
-    /// <param name="mayMoveLeases">Whether all voters support Command.jump_ms. If not, the log time lags behind the wall clock
-    /// until all leases have expired.</param>
-    public void Stamp(Entry entry, JobTables tables, bool mayMoveLeases)
+    public void Stamp(Entry entry, JobTables tables)
     {
         lock (_lock)
         {
             long nowMs = NowMs(tables);
             long jumpMs = clock.GetUtcNow().ToUnixTimeMilliseconds() - nowMs;
             bool hasLeases = tables.Deliveries.LastDeadlineMs > nowMs;
-            bool mayJump;
-            if (jumpMs < 0)
-            {
-                mayJump = RewindsClock(entry);
-            }
-            else
-            {
-                mayJump = !hasLeases || (jumpMs >= MinJumpMs && mayMoveLeases);
-            }
-
+            bool mayJump = jumpMs < 0 ? RewindsClock(entry) : !hasLeases || jumpMs >= MinJumpMs;
             if (!mayJump)
             {
                 jumpMs = 0;

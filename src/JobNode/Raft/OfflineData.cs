@@ -183,11 +183,8 @@ internal static class OfflineData
 
     private static void MarkVersion(DataDirectory data, JobTables tables)
     {
-        if (LogProtocol.MarkerFor(LogProtocol.RequiredBy(tables)) is { } version)
-        {
-            DurableFile.CreateDirectory(data.Journal);
-            data.RequireVersion(version);
-        }
+        DurableFile.CreateDirectory(data.Journal);
+        data.RequireVersion(LogProtocol.VersionOf(LogProtocol.RequiredBy(tables)));
     }
 
     /// <summary>

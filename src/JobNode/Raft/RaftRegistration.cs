@@ -26,6 +26,7 @@ internal static class RaftRegistration
                 provider.GetRequiredService<ClusterIdentity>(),
                 options.JournalSegmentBytes,
                 provider.GetRequiredService<TimeProvider>()))
+            .AddSingleton<ProtocolFloor>()
             .AddSingleton<DowngradeGuard>()
             .AddSingleton<StateLock>()
             .AddSingleton(provider => new FrozenStates(

@@ -6,6 +6,8 @@ namespace JobNode.Raft;
 /// that takes no part in raft.</summary>
 internal sealed class VoterSet(DataDirectory directory)
 {
+    private readonly TaskCompletionSource _negotiated = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
     /// <summary>This node's name, whether or not it is a voter.</summary>
     public string Self => field ??= directory.VoterName!.Authority;
 
@@ -29,6 +31,9 @@ internal sealed class VoterSet(DataDirectory directory)
     /// <summary>The highest <see cref="LogProtocol"/> that all voters support, as the leader last reported it.</summary>
     public uint Protocol { get; private set; }
 
+    /// <summary>Completes once <see cref="Protocol"/> has reached <see cref="LogProtocol.Oldest"/>.</summary>
+    public Task Negotiated => _negotiated.Task;
+
     /// <summary>On the leader: the node that is catching up to become a voter, or null.</summary>
     public string? Learner { get; set; }
 
@@ -37,5 +42,12 @@ internal sealed class VoterSet(DataDirectory directory)
     /// <param name="feature">A constant of <see cref="LogProtocol"/>.</param>
     public bool Supports(uint feature) => Protocol >= feature;
 
-    public void SetProtocol(uint protocol) => Protocol = protocol;
+    public void SetProtocol(uint protocol)
+    {
+        Protocol = protocol;
+        if (protocol >= LogProtocol.Oldest)
+        {
+            _negotiated.TrySetResult();
+        }
+    }
 }

@@ -176,8 +176,7 @@ internal sealed class PeerAuthenticator(
                 && TokenProof.Matches(TokenProof.OfServer(tokens.First, binding, nonce), proofs.First());
             if (!isProved)
             {
-                string rejection = response.StatusCode == HttpStatusCode.BadRequest ? Upgrades.DescribeOld() : DifferentToken;
-                return new Handshake(tokens, binding, rejection, time.GetTimestamp());
+                return new Handshake(tokens, binding, DifferentToken, time.GetTimestamp());
             }
 
             var accepted = new Handshake(tokens, binding, Rejection: null, time.GetTimestamp());

@@ -11,7 +11,6 @@ namespace JobNode.Security;
 /// </summary>
 internal static class TokenProof
 {
-    /// <summary>Nodes up to 0.9 have no handshake, and respond 400 to this path.</summary>
     public const string Path = "/cluster-handshake";
 
     public const string NonceHeader = "Jobnode-Nonce";

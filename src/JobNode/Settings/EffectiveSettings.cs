@@ -41,7 +41,7 @@ internal sealed class EffectiveSettings(NodeOptions flags)
     }
 
     /// <summary>On the leader: takes the settings of the other voters into account.</summary>
-    /// <param name="voters">What they last reported. Up to version 0.25, that is nothing.</param>
+    /// <param name="voters">What they last reported.</param>
     public void Resolve(IReadOnlyList<NodeSettings> voters)
     {
         NodeOptions options = flags;

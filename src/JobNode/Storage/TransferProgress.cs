@@ -11,7 +11,7 @@ internal sealed class TransferProgress
 
     public const string Path = "/cluster-consensus/progress";
 
-    /// <summary>The response header that carries the counter. Versions up to 0.9 omit it.</summary>
+    /// <summary>The response header that carries the counter.</summary>
     public const string Header = "X-Jobnode-Progress";
 
     private long _steps;

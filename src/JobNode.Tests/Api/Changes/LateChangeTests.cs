@@ -58,7 +58,7 @@ public sealed class LateChangeTests
         await CallAsync(cluster, 0, "POST /jobs/resume?batch=b");
         string current = TicketOf(await ForwardPauseAsync(ticket));
 
-        Assert.False(cluster.JobsOf(0).Read(tables => tables.LegacyRules.UsesPauses));
+        Assert.Equal((0, 0), cluster.JobsOf(0).Read(tables => (tables.Pauses.All.Count, tables.Queues.Pending.PausedCount)));
         Assert.Equal(1, (await ForwardPauseAsync(current)).Read(ApiJson.Default.ChangedJobs).Jobs);
 
         static string TicketOf(HttpResponseMessage response)

@@ -23,7 +23,7 @@ public sealed class LegacyFieldsTests : IDisposable
     private readonly TempPath _root = TempPath.CreateDirectory();
 
     [Fact]
-    public async Task No_node_of_a_new_cluster_computes_old_keys_or_buckets()
+    public async Task No_node_of_a_new_cluster_computes_old_keys()
     {
         await using var cluster = new ClusterUnderTest(4);
         await cluster.StartAsync();
@@ -33,7 +33,6 @@ public sealed class LegacyFieldsTests : IDisposable
             await Wait.UntilAsync(() => Task.FromResult(!legacy.MayHaveOldKeys), () => "old keys are ruled out");
 
             Assert.Empty((await ParseKeyedEnqueueAsync(cluster, node)).Key!.OldForms);
-            Assert.Equal(0u, legacy.BucketOf(Caller.Of(IPAddress.Loopback)));
         }
     }
 

@@ -6,6 +6,7 @@ using System.Text.Json.Nodes;
 using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Api.Parsing;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
@@ -137,13 +138,11 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
             .Where(wire => !Equals(wire.Accessor.GetValue(with), wire.Accessor.GetValue(without)))
             .Max(wire => wire.FieldNumber) switch
         {
-            < Job.HasProofFieldNumber => 0,
-            Job.HasProofFieldNumber => LogProtocol.LeasesAndProofs,
-            Job.HashFieldNumber => LogProtocol.HashFunctions,
+            < Job.HashFieldNumber => 0,
+            Job.HashFieldNumber => HashFunction.Of(with.Hash).Protocol,
             _ => throw new InvalidOperationException($"Older voters would ignore {field}: give it a new protocol, also here."),
         };
 
-        Assert.Equal(introduced, Parse(field).Settings.RequiredProtocol);
         Assert.Equal(introduced, LogProtocol.RequiredBy(with));
         Assert.Equal(introduced, LogProtocol.RequiredBy(LogProtocol.ToEnqueue(with)));
         Assert.InRange(LogProtocol.RequiredBy(Holding(with).Tables), introduced, LogProtocol.Current);

@@ -42,13 +42,13 @@ public sealed class RunningListTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task The_cursor_of_an_older_leader_continues_at_its_position()
+    public async Task A_cursor_without_a_job_is_refused_instead_of_being_read_as_a_position()
     {
-        string[] ids = await StartJobsAsync();
+        await StartJobsAsync();
 
-        JobPage page = await ListAsync("cursor=0-2");
+        HttpResponseMessage response = await _cluster.Http.GetAsync(_cluster.Api(0, "/jobs?state=running&cursor=0-2"));
 
-        Assert.Equal(ids[2..], page.Jobs.Select(job => job.Id));
+        await OneNode.AssertProblemAsync(response, 400, "page-invalid", "nextCursor");
     }
 
     private async Task<string[]> StartJobsAsync()

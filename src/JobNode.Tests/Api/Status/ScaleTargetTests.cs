@@ -46,15 +46,6 @@ public sealed class ScaleTargetTests
         Assert.Equal(new ScaleTarget(5, 2), TargetOf(report));
     }
 
-    [Fact]
-    public void The_report_of_an_old_leader_needs_only_the_iterations_left()
-    {
-        Report report = ReportOf(iterations: 0, jobs: 1000, voterRate: 1e6);
-        report.ClearIterationsDue();
-        report.IterationsLeft = 600 * 4.5e6;
-        Assert.Equal(new ScaleTarget(5, 2), ScaleTarget.Of(report, TimeSpan.FromSeconds(600)));
-    }
-
     [Theory]
     [InlineData(0.8, 1e6, 7)]
     [InlineData(0.4, 1e6, 3)]

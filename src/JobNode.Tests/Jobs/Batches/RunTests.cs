@@ -140,7 +140,6 @@ public sealed class RunTests
         Assert.Equal((1_000U, 200U, 0U), (Apply(step).Changed, Apply(step).Changed, Apply(step).Changed));
         Assert.Equal(1_201, Finish(2_000).Run.SupersededJobs);
         Assert.Equal(("a ", 0, Code.Stale), (List(), Evicted, Apply(step).Code));
-        Assert.Equal(LogProtocol.Replacing, LogProtocol.RequiredBy(Tables));
     }
 
     [Fact]
@@ -227,7 +226,7 @@ public sealed class RunTests
         Send(1, "b");
         Begin(2, files: 2);
         var entry = new Entry();
-        entry.Commands.Add("ab".Select(file => LogProtocol.ToEnqueue(new(FileOf(2, file)) { ClientJobsMax = 1 })));
+        entry.Commands.Add("ab".Select(file => LogProtocol.ToEnqueue(new Job(FileOf(2, file)) { ClientJobsMax = 1 })));
         Assert.All(_machine.Apply(entry).Outcomes, outcome => Assert.Equal(Code.ClientFull, outcome.Code));
         Enqueue(2, "ab");
         Assert.Equal("ab", List());

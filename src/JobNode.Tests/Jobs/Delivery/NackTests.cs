@@ -49,12 +49,12 @@ public sealed class NackTests
         Lease(key: 1, top: 1);
         NackAhead(key: 1, delayMs: 100, 1);
         Assert.Equal([(2, 1)], Lease(key: 2, top: 1));
-        Assert.Equal((1, LogProtocol.RetriesAhead), (Retries.Count(), LogProtocol.RequiredBy(_machine.Tables)));
+        Assert.Equal((1, true), (Retries.Count(), _machine.Tables.Deliveries.Leases.HasRetriesAhead));
 
         _nowMs += 100;
         Assert.Equal([(1, 2)], Lease(key: 3, top: 1));
         NackAhead(key: 3, delayMs: 100, 1);
-        Assert.Equal((1, LogProtocol.Nacks), (Retries.Count(), LogProtocol.RequiredBy(_machine.Tables)));
+        Assert.Equal((1, false), (Retries.Count(), _machine.Tables.Deliveries.Leases.HasRetriesAhead));
 
         _nowMs += 100;
         Assert.Equal([(3, 1), (1, 3)], Lease(key: 4));
@@ -89,7 +89,7 @@ public sealed class NackTests
 
         byte[] backup = QueueFixture.Write(LogProtocol.ToBackup(_machine.Tables, new SnapshotHeader()));
 
-        Assert.Equal("0.14", JobSnapshot.ReadHeader(new MemoryStream(backup)).NeededVersion);
+        Assert.Equal("0.30", JobSnapshot.ReadHeader(new MemoryStream(backup)).NeededVersion);
         Assert.Equal(_machine.Tables.Checksum, JobSnapshot.Read(new MemoryStream(backup)).Checksum);
         _machine.Tables = JobSnapshot.Read(SkipNacks(backup));
         Assert.Equal([(1, 2), (2, 2), (3, 1), (5, 1)], Lease(key: 2));
@@ -114,21 +114,21 @@ public sealed class NackTests
     }
 
     [Fact]
-    public void A_state_needs_the_new_protocol_only_while_it_has_a_result_that_was_handed_back()
+    public void Retries_follow_a_jump_of_the_clock_only_while_a_result_is_handed_back()
     {
         Enqueue(1);
         Lease(key: 1);
         _machine.Apply(new Command { JumpMs = 5 }, _nowMs);
-        Assert.Equal((LogProtocol.LeasesAndProofs, 0), Describe());
+        Assert.Equal((false, 0), Describe());
 
         Nack(key: 1, delayMs: 100, 1);
         _machine.Apply(new Command { JumpMs = 5 }, _nowMs);
-        Assert.Equal((LogProtocol.Nacks, 5), Describe());
+        Assert.Equal((true, 5), Describe());
 
         _machine.Apply(new Command { Acknowledgement = new Acknowledgement { Key = Number(2), Jobs = { Number(1) } } }, _nowMs);
-        Assert.Equal((LogProtocol.LeasesAndProofs, 0), Describe());
+        Assert.Equal((false, 0), Describe());
 
-        (uint, long) Describe() => (LogProtocol.RequiredBy(_machine.Tables), _machine.Tables.Deliveries.Leases.Retries.ShiftMs);
+        (bool, long) Describe() => (_machine.Tables.Deliveries.Leases.HasNacks, Retries.ShiftMs);
     }
 
     [Fact]

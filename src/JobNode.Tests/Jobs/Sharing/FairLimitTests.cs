@@ -49,14 +49,14 @@ public sealed class FairLimitTests
     }
 
     [Fact]
-    public void The_limit_on_batches_is_reported_until_all_voters_are_upgraded()
+    public void The_limit_on_batches_ends_with_the_migration()
     {
         while (Enqueue("ana", _lastId + 1) == Code.Ok)
         {
             Assert.InRange(_lastId, 0, LegacyRules.MaxBatches);
         }
 
-        AssertRefuses("New batches are refused");
+        Assert.Equal(Code.TooManyBatches, Enqueue("ana", batch: -1));
         Apply(new Command { UseFairLimits = true });
         Assert.Empty(Refusals.Of(_machine.Tables, Quota, MaxJobs));
         Assert.Equal(Code.Ok, Enqueue("ana", batch: -1));

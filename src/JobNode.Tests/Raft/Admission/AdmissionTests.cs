@@ -20,7 +20,6 @@ public sealed class AdmissionTests
     private readonly FakeTimeProvider _time = new();
     private SimulatedVoter _leader = null!;
     private AdmissionControl _admission = null!;
-    private uint _protocol = LogProtocol.Current;
     private int _lastId;
 
     public AdmissionTests() => Start(room: 1 << 30);
@@ -168,11 +167,11 @@ public sealed class AdmissionTests
 
         for (int oldest = 1; oldest <= endings.Length; oldest++)
         {
-            _leader.Propose(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1 << 20, _protocol)!);
+            _leader.Propose(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1 << 20, LogProtocol.Current)!);
             Assert.Equal(Enumerable.Range(oldest + 1, 5 - oldest), Ids);
         }
 
-        Assert.Null(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1, _protocol));
+        Assert.Null(new EarlyEviction(_leader.Clock).FindOld(Tables, bytes: 1, LogProtocol.Current));
     }
 
     [Theory]
@@ -319,16 +318,6 @@ public sealed class AdmissionTests
         UInt128 key = Number(1).ToUInt128();
         Assert.Equal(key, ConfinedKeys.KeyOf(Tables, key, "ana"));
         Assert.NotEqual(key, ConfinedKeys.KeyOf(Tables, key, "ben"));
-    }
-
-    [Fact]
-    public void Beside_older_voters_a_recent_cancellation_stays()
-    {
-        _protocol = LogProtocol.VersionMarkers;
-        Start(room: 2 * KeyedBytes);
-        Propose(Enqueue(1), Enqueue(2), Cancel(1));
-        Assert.Equal(Code.QueueFull, Propose(Enqueue(3))[0].Code);
-        Assert.Equal([1, 2], Ids);
     }
 
     [Fact]
@@ -536,7 +525,7 @@ public sealed class AdmissionTests
     {
         _leader = new SimulatedVoter(_time, []);
         _admission = new AdmissionControl(
-            new EarlyEviction(_leader.Clock), new EvictionGrace(_time), () => _protocol, room, maxJobs);
+            new EarlyEviction(_leader.Clock), new EvictionGrace(_time), () => LogProtocol.Current, room, maxJobs);
         Sweep();
     }
 

@@ -46,19 +46,17 @@ public sealed class CommandPreparerTests : IDisposable
         }
     }
 
-    /// <summary>Voters before <see cref="LogProtocol.FileRows"/> get a command for each file.</summary>
-    [Theory]
-    [InlineData(LogProtocol.Files)]
-    [InlineData(LogProtocol.Current)]
-    public void An_entry_loses_the_paths_and_old_keys_of_its_files_and_nothing_else(uint protocol)
+    /// <summary>A node of 0.34 sends both.</summary>
+    [Fact]
+    public void An_entry_loses_the_paths_and_old_keys_of_its_files_and_nothing_else()
     {
         Entry entry = EntryWith($"/{Hidden}/a", legacyKey: "old");
 
         CommandPreparer.Prepare(new JobStateMachine().Tables, entry);
 
         Entry expected = EntryWith("", legacyKey: "");
-        expected.Commands[0].EnqueueFiles?.Paths.Clear();
-        expected.Commands[0].EnqueueFiles?.LegacyKeys.Clear();
+        expected.Commands[0].EnqueueFiles.Paths.Clear();
+        expected.Commands[0].EnqueueFiles.LegacyKeys.Clear();
         Assert.Equal(expected, entry);
 
         Entry EntryWith(string path, string legacyKey)
@@ -71,7 +69,7 @@ public sealed class CommandPreparerTests : IDisposable
                 Paths = { path },
                 LegacyKeys = { legacyKey },
             };
-            return new Entry { Commands = { LogProtocol.ToEnqueues(files, protocol) } };
+            return new Entry { Commands = { LogProtocol.ToEnqueue(files) } };
         }
     }
 

@@ -25,7 +25,6 @@ internal sealed class BulkChanges(
     ChangeSequencer sequencer,
     BulkScheduler scans,
     DryRuns dryRuns,
-    ProtocolGate gate,
     EventLog log)
 {
     /// <summary>Limits each client to one dry run at a time, which bounds its share of the memory and of the scan time.</summary>
@@ -62,11 +61,6 @@ internal sealed class BulkChanges(
         }
 
         Pause? rule = CreateRule(selection, reader.Filter, change);
-        if (jobs.Read(tables => tables.LegacyRules.NeedsNames(reader.Filter.Clients, isRule: rule is not null)))
-        {
-            await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
-        }
-
         PauseLevel level =
             jobs.Read(tables => tables.LegacyRules.Restrict(change)).ByOperator ? PauseLevel.Operator : PauseLevel.Owner;
         bool prefersOwnJobs = selection.Id is null && !allClients && Ownership.PrefersOwnJobs(http.Request);

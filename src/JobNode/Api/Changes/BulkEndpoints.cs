@@ -15,9 +15,7 @@ internal static class BulkEndpoints
     public static void MapBulkChanges(this IEndpointRouteBuilder routes)
     {
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
-        ProtocolGate gate = routes.ServiceProvider.GetRequiredService<ProtocolGate>();
         RouteGroupBuilder group = routes.MapGroup("/jobs").RequireScope("enqueue", needsToken: true)
-            .AddEndpointFilter(gate.Require(LogProtocol.BulkChanges))
             .AddEndpointFilter(proxy.RunOnLeaderAsync);
         group.MapPost("/cancel", ([AsParameters] Selection selection, [AsParameters] BulkOptions options, HttpContext http) =>
                 RunAsync(http, selection, options, new Change { Kind = ChangeKind.Cancel }))

@@ -18,7 +18,6 @@ internal static class ConfigRoutes
     {
         RouteGroupBuilder onLeader = routes.MapGroup("")
             .AddEndpointFilter(RefuseBodyAsync)
-            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.Config))
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync);
         TokenEndpoints.Map(onLeader);
         ConfigEndpoints.Map(onLeader);

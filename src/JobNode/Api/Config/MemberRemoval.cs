@@ -99,7 +99,7 @@ internal sealed class MemberRemoval(
     private async Task<KnownNode[]> ListNodesAsync(CancellationToken token)
     {
         IReadOnlyCollection<NodeInfo> members = view.Nodes;
-        if (members.Count == 0 || (options.IsEnrolled && !voters.Supports(LogProtocol.Config)))
+        if (members.Count == 0 || (options.IsEnrolled && !voters.Supports(LogProtocol.Oldest)))
         {
             // A newly elected leader does not know its nodes or their protocols yet. This exception makes LeaderProxy retry.
             throw new LeaderLostException(mayBeLogged: false);

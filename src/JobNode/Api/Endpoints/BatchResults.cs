@@ -55,7 +55,7 @@ internal static class BatchResults
     {
         string name = id is null ? Query.RequireBatch(batch) : Query.ParseBatch(batch);
         int count = Query.ParseLimit(limit, defaultLimit: 1000, Limits.MaxJobsPerCommand);
-        (PageCursor? from, long? results) = ParseCursor(cursor);
+        (PageCursor? from, long results) = ParseCursor(cursor);
         var secretKey = SecretKey.Of(http.Request);
         Selection selection = new Selection { Batch = batch, Client = client, Id = id }.WithOwnerOrKey(http, jobs, secretKey);
         UInt128[] keys = selection.ParseBatch() ?? [];
@@ -110,7 +110,7 @@ internal static class BatchResults
             response = response with { Quarantined = page.Quarantines.Length, Suspect = suspect };
         }
 
-        bool canJudgeCompleteness = page.Next is null && isWholeBatch && results is not null;
+        bool canJudgeCompleteness = page.Next is null && isWholeBatch;
         if (!canJudgeCompleteness)
         {
             return new JsonResponse(response);
@@ -135,31 +135,24 @@ internal static class BatchResults
     private static int[] CountByPart(JobTables tables, UInt128[] keys, string? client) =>
         [.. keys.SelectMany(key => tables.ListingsOf(key, client)).Select(part => part.Retained)];
 
-    private static string? FormatCursor(PageCursor? next, long? results) =>
+    private static string? FormatCursor(PageCursor? next, long results) =>
         next is null ? null : string.Create(CultureInfo.InvariantCulture, $"{next}{CountSeparator}{results}");
 
-    /// <returns>The position, and the results so far. Their count is null if the listing began on a leader up to 0.17.</returns>
-    private static (PageCursor? From, long? Results) ParseCursor(string? text)
+    /// <returns>The position, and the count of the results so far.</returns>
+    private static (PageCursor? From, long Results) ParseCursor(string? text)
     {
         if (text is null)
         {
             return (null, 0);
         }
 
-        if (text.Split(CountSeparator) is [var position, var count])
+        if (text.Split(CountSeparator) is [var position, var count]
+            && long.TryParse(count, CultureInfo.InvariantCulture, out long results))
         {
-            if (long.TryParse(count, CultureInfo.InvariantCulture, out long results))
-            {
-                return (Query.ParseCursor(position), results);
-            }
-
-            if (count.Length == 0)
-            {
-                return (Query.ParseCursor(position), null);
-            }
+            return (Query.ParseCursor(position), results);
         }
 
-        return (Query.ParseCursor(text), null);
+        throw Query.InvalidCursor();
     }
 
     private static ListedResult ToView(in JobRecord job, string name)

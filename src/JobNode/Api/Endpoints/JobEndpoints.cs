@@ -51,7 +51,6 @@ internal static class JobEndpoints
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
         routes.MapDelete("/batches/{name}", CancelBatchAsync)
             .RequireScope("enqueue", needsToken: true)
-            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.BulkChanges))
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("CancelBatch")
             .WithSummary("Cancel the unfinished jobs of a batch")

@@ -149,8 +149,7 @@ internal static class ResultEndpoints
             }
         }
 
-        JsonResponse Respond(Outcome outcome) =>
-            ToResponse(outcome, leaseMs != 0, keyKind == PullKeyKind.Once && gate.Allows(LogProtocol.Nacks));
+        JsonResponse Respond(Outcome outcome) => ToResponse(outcome, leaseMs != 0, canNack: keyKind == PullKeyKind.Once);
 
         async Task<bool> ReserveReadyAsync(TimeSpan leaderTimeout)
         {
@@ -203,7 +202,6 @@ internal static class ResultEndpoints
         HttpContext http,
         [FromHeader(Name = ApiHeaders.IdempotencyKey)] string? key,
         CommandRouter router,
-        LegacyFields legacy,
         NodeOptions options)
     {
         List<ByteString> ids = await ReadIdsAsync(http.Request, options, Problems.AckInvalid);
@@ -218,7 +216,7 @@ internal static class ResultEndpoints
         {
             Key = (clientKey == 0 ? NewKey() : clientKey).ToBytes(),
             Jobs = { ids },
-            Client = new ClientName { Name = caller.Name, Client = legacy.BucketOf(caller) },
+            Client = new ClientName { Name = caller.Name },
         };
         return await SettleAsync(caller.Sign(new Command { Acknowledgement = ack }), router, http);
     }
@@ -229,7 +227,6 @@ internal static class ResultEndpoints
         string? unstarted,
         [FromHeader(Name = ApiHeaders.IdempotencyKey)] string? key,
         CommandRouter router,
-        ProtocolGate gate,
         NodeOptions options)
     {
         bool hasFailed = !string.IsNullOrEmpty(delay);
@@ -260,9 +257,8 @@ internal static class ResultEndpoints
             return new JsonResponse(new List<string>());
         }
 
-        // Let a first retry skip the backlog if the client asks for that. It asks in a Prefer header, which older nodes ignore,
-        // whereas they would reject an unknown parameter.
-        if (hasFailed && Ownership.Prefers(http.Request, ApiHeaders.FirstRetryAhead) && gate.Allows(LogProtocol.RetriesAhead))
+        // A first retry skips the backlog if the client asks for that.
+        if (hasFailed && Ownership.Prefers(http.Request, ApiHeaders.FirstRetryAhead))
         {
             http.Response.Headers[ApiHeaders.PreferenceApplied] = ApiHeaders.FirstRetryAhead;
             return await SettleAsync(new Command { NackAhead = nack }, router, http);

@@ -24,7 +24,6 @@ internal static class SenderEndpoints
     public static void MapSenders(this IEndpointRouteBuilder routes)
     {
         RouteGroupBuilder group = routes.MapGroup("").RequireScope("enqueue")
-            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.Files))
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync);
         group.MapPost("/senders", BeginAsync)
             .WithName("BeginSending")
@@ -60,7 +59,6 @@ internal static class SenderEndpoints
         [FromServices] CommandRouter router,
         [FromServices] RunService runs,
         [FromServices] SenderLeases leases,
-        [FromServices] VoterSet voters,
         [FromServices] Backpressure backpressure)
     {
         Sender sender = Identify(http, batch, source, run: null);
@@ -70,13 +68,8 @@ internal static class SenderEndpoints
         sender.LeaseMs = (uint)duration.TotalMilliseconds;
         var options = RunOptions.Parse(run, sender.Files, machine, replace, ownKeys);
         await backpressure.CheckAsync(http.RequestAborted);
-        string? warning = null;
-        if (options is not null)
-        {
-            warning = await runs.PrepareAsync(http, sender, options);
-        }
-
-        Outcome outcome = await router.SendAsync(ToBegin(sender, voters), http);
+        string? warning = options is null ? null : runs.Prepare(http, sender, options);
+        Outcome outcome = await router.SendAsync(new Command { BeginSending = sender }, http);
         if (outcome.Code == Code.TooManySenders)
         {
             return Problems.TooManySenders();
@@ -95,16 +88,6 @@ internal static class SenderEndpoints
         }
 
         return new JsonResponse(new RunView(detail, RunId.Format(run, sender.Client), sender.Client, warning));
-    }
-
-    private static Command ToBegin(Sender sender, VoterSet voters)
-    {
-        if (voters.Supports(LogProtocol.Replacing))
-        {
-            return new Command { BeginSending = sender };
-        }
-
-        return sender.Run.IsEmpty ? new Command { AddSender = sender } : new Command { BeginRun = sender };
     }
 
     private static JsonResponse Renew(

@@ -15,12 +15,7 @@ namespace JobNode.Api.Enqueuing;
 /// Finishes a chain on the node that receives it, if that is cheaper than scheduling it. The job enters the log with its result,
 /// which the state machine ignores if the job must be paused or this node is quarantined.
 /// </summary>
-internal sealed class CheapChains(
-    MessageLanes lanes,
-    KernelCatalog kernel,
-    VoterSet voters,
-    ClusterView view,
-    EffectiveSettings settings)
+internal sealed class CheapChains(MessageLanes lanes, KernelCatalog kernel, ClusterView view, EffectiveSettings settings)
 {
     /// <summary>
     /// The longest chain that counts as cheap. It takes about 8 µs, whereas scheduling a job and logging its result take about 20
@@ -40,7 +35,7 @@ internal sealed class CheapChains(
         {
             int count = CountChainsLikeFirst(jobs);
             bool isCheap = jobs[0].Settings is { Iterations: > 1 and <= MaxIterations, HasProof: false };
-            if (isCheap && settings.Current.Threads != 0 && voters.Supports(LogProtocol.CheapChains))
+            if (isCheap && settings.Current.Threads != 0)
             {
                 Finish(jobs[..count], rows[..count]);
             }

@@ -20,7 +20,6 @@ internal sealed class Enqueuer(
     CommandRouter router,
     ProtocolGate gate,
     Backpressure backpressure,
-    VoterSet voters,
     CheapChains cheapChains,
     CheapChainChecks checks,
     MessageLanes lanes,
@@ -34,15 +33,14 @@ internal sealed class Enqueuer(
     {
         var fields = JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
 
-        // Check up front that the voters support the request's source and run. Clients expect a lack of support to fail the whole
-        // request, rather than each job.
+        // Clients expect a lack of support for secret jobs to fail the whole request, rather than each job.
         await gate.RequireAsync(fields.RequiredProtocol, http.RequestAborted);
         return fields;
     }
 
     /// <summary>Throws unless all voters support the job. Just after a start, it may take seconds until that is known.</summary>
     public Task RequireSupportAsync(JobSettings settings, HttpContext http) =>
-        gate.RequireAsync(settings.RequiredProtocol, http.RequestAborted);
+        gate.RequireAsync(HashFunction.Of(settings.Hash).Protocol, http.RequestAborted);
 
     /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -117,12 +115,10 @@ internal sealed class Enqueuer(
     /// <summary>Consecutive files with equal settings share a command. Every other job gets its own.</summary>
     private Command[] ToCommands(ReadOnlySpan<NewJob> jobs, ReadOnlySpan<JobRow> rows, Caller caller)
     {
-        uint bucket = legacy.BucketOf(caller);
         var commands = new List<Command>(1);
         while (!jobs.IsEmpty)
         {
             Job message = jobs[0].Settings.ToMessage();
-            message.Client = bucket;
             message.IsGlobalPriority = caller.HasGlobalPriority && message.Priority > 0;
             NodeOptions options = effective.Current;
             message.ClientJobsMax = (uint)options.ClientQuota;
@@ -133,7 +129,7 @@ internal sealed class Enqueuer(
             if (jobs[0].IsFile)
             {
                 count = CountFilesLikeFirst(jobs);
-                commands.AddRange(LogProtocol.ToEnqueues(ToFileJobs(message, jobs[..count], rows[..count]), voters.Protocol));
+                commands.Add(LogProtocol.ToEnqueue(ToFileJobs(message, jobs[..count], rows[..count])));
             }
             else
             {
@@ -277,9 +273,8 @@ internal sealed class Enqueuer(
         Code.KeyReused when outcome.MixesSecretJobs => Problems.Forbidden(
             $"Batch {job.Batch} cannot hold both secret and other jobs: use another name."),
         Code.KeyReused => Problems.IdempotencyKeyReused(),
-        Code.TooManyBatches => Problems.TooManyBatches(),
         Code.QueueFull when outcome.TooManyClients => Problems.TooManyClients(),
-        Code.QueueFull => backpressure.Explain(outcome.Shortage) ?? Problems.QueueFull(),
+        Code.QueueFull or Code.TooManyBatches => backpressure.Explain(outcome.Shortage) ?? Problems.QueueFull(),
         Code.ClientFull => Problems.TooManyJobs((int)job.ClientJobsMax, isPerClient: true),
         Code.RunEnded => Problems.RunEnded(),
         _ => null,

@@ -46,21 +46,8 @@ internal sealed class JobFields
     /// <summary>Nonzero if the jobs are files, which are identified by their path and content.</summary>
     public ulong SourceKey { get; private set; }
 
-    /// <summary>The protocol that all voters must support for the request's source, run and secrecy.</summary>
-    public uint RequiredProtocol
-    {
-        get
-        {
-            if (_secretBatch is not null)
-            {
-                return LogProtocol.SecretJobs;
-            }
-
-            uint forRun = _run.IsEmpty ? 0 : LogProtocol.Runs;
-            uint forSource = SourceKey == 0 ? 0 : LogProtocol.Files;
-            return Math.Max(forRun, forSource);
-        }
-    }
+    /// <summary>The protocol that all voters must support for the request as a whole.</summary>
+    public uint RequiredProtocol => _secretBatch is null ? 0 : LogProtocol.SecretJobs;
 
     public string? this[string field] => _texts[JobField.IndexOf(field)];
 

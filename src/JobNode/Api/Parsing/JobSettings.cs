@@ -32,10 +32,6 @@ internal sealed record JobSettings
     /// <summary>The key of the request's "run"; empty if it has none.</summary>
     public ByteString Run { get; init; } = ByteString.Empty;
 
-    /// <summary>The protocol that all voters must support for the function and the proof.</summary>
-    /// <remarks><see cref="JobFields.RequiredProtocol"/> covers the source, the run and secrecy.</remarks>
-    public uint RequiredProtocol => Math.Max(HashFunction.Of(Hash).Protocol, HasProof ? LogProtocol.LeasesAndProofs : 0);
-
     /// <summary>Returns a new message with these settings, except for the source, which only the message of a file has.</summary>
     public Job ToMessage() => new()
     {

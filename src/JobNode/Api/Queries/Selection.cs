@@ -182,10 +182,14 @@ internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client,
     /// </summary>
     public PageCursor Seek(PageCursor cursor)
     {
-        // The cursors of leaders up to 0.22.3 have only a position.
-        if (Ids is null || IdOrder is null || cursor.Job == default)
+        if (Ids is null || IdOrder is null)
         {
             return cursor;
+        }
+
+        if (cursor.Job == default)
+        {
+            throw Query.InvalidCursor();
         }
 
         int index = Array.BinarySearch(Ids, new JobId(cursor.Job), IdOrder);

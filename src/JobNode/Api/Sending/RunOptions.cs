@@ -9,8 +9,7 @@ namespace JobNode.Api.Sending;
 /// <param name="Machine">Identifies the client's machine, or is null.</param>
 /// <param name="Replaces">Whether the run supersedes all that its client has in the batch.</param>
 /// <param name="HasOwnKeys">Whether a job's idempotency key means something to the client, rather than forcing a new job.</param>
-/// <param name="Protocol">What the voters must support to do what the client has explicitly asked for.</param>
-internal sealed record RunOptions(string Id, string? Machine, bool Replaces, bool HasOwnKeys, uint Protocol)
+internal sealed record RunOptions(string Id, string? Machine, bool Replaces, bool HasOwnKeys)
 {
     /// <returns>Null for a sender without a run.</returns>
     /// <exception cref="ProblemException">A parameter is invalid.</exception>
@@ -29,7 +28,6 @@ internal sealed record RunOptions(string Id, string? Machine, bool Replaces, boo
         }
 
         bool hasOwnKeys = string.IsNullOrEmpty(ownKeys) ? !OldSenders.HasRandomKeys(run, files) : asksForOwnKeys;
-        uint protocol = replaces || asksForOwnKeys ? LogProtocol.Replacing : LogProtocol.Runs;
-        return new RunOptions(run, machine, replaces, hasOwnKeys, protocol);
+        return new RunOptions(run, machine, replaces, hasOwnKeys);
     }
 }

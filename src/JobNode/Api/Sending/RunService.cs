@@ -15,19 +15,12 @@ using JobNode.Settings.Text;
 namespace JobNode.Api.Sending;
 
 /// <summary>Serves the requests to <c>/senders</c> that begin and finish <see cref="Runs"/>, on the leader.</summary>
-internal sealed class RunService(
-    ReplicatedJobs jobs,
-    CommandRouter router,
-    ProtocolGate gate,
-    VoterSet voters,
-    SenderLeases leases,
-    DisplacedSenders displaced)
+internal sealed class RunService(ReplicatedJobs jobs, CommandRouter router, SenderLeases leases, DisplacedSenders displaced)
 {
     /// <summary>Gives a sender its run, and the name under which its machine has sent the source before.</summary>
     /// <returns>What to tell the user, or null.</returns>
-    public async Task<string?> PrepareAsync(HttpContext http, Sender sender, RunOptions options)
+    public string? Prepare(HttpContext http, Sender sender, RunOptions options)
     {
-        await gate.RequireAsync(options.Protocol, http.RequestAborted);
         Caller caller = Caller.Of(http);
         sender.Run = RunId.Parse(options.Id, caller).Key.ToBytes();
         if (caller.Token is null && !string.IsNullOrEmpty(options.Machine))
@@ -61,33 +54,28 @@ internal sealed class RunService(
     /// <exception cref="ProblemException">The run has ended, or its part of the batch is not complete.</exception>
     public async Task<RunView> FinishAsync(HttpContext http, Sender sender)
     {
-        CancellationToken token = http.RequestAborted;
-        await gate.RequireAsync(LogProtocol.Runs, token);
         bool isReplaceRefused = false;
         if (FindRun(sender) is { Replaces: true, HasSentAll: true, HasEnded: false } replacing && IsRunOf(replacing, sender))
         {
             isReplaceRefused = !await TryReplaceAsync(sender, http);
         }
 
-        List<Run> unrelated = [];
-        var command = new Command { FinishRun = sender };
-        if (voters.Supports(LogProtocol.Replacing))
+        List<Run> unrelated = UnrelatedRuns.Find(jobs, sender);
+        List<Run> sending = [];
+        if (FindRun(sender) is { HasEnded: false, HasSentAll: true } own)
         {
-            unrelated = UnrelatedRuns.Find(jobs, sender);
-            List<Run> sending = [];
-            if (FindRun(sender) is { HasEnded: false, HasSentAll: true } own)
-            {
-                sending = await displaced.FindBesideAsync(jobs, own, token);
-            }
-
-            IEnumerable<ulong> spared = unrelated.Concat(sending).Select(older => older.Number);
-            command.FinishSending = new RunEnd { Sender = sender, Unrelated = { spared } };
-            IEnumerable<string> wildcards =
-                new SourcePath(sender.Source).FindWildcards(preference => Ownership.Prefers(http.Request, preference));
-            command.FinishSending.Wildcards.Add(wildcards.Select(StoredKeys.OfSource));
+            sending = await displaced.FindBesideAsync(jobs, own, http.RequestAborted);
         }
 
-        Outcome outcome = await router.SendAsync(command, http);
+        IEnumerable<string> wildcards =
+            new SourcePath(sender.Source).FindWildcards(preference => Ownership.Prefers(http.Request, preference));
+        var end = new RunEnd
+        {
+            Sender = sender,
+            Unrelated = { unrelated.Concat(sending).Select(older => older.Number) },
+            Wildcards = { wildcards.Select(StoredKeys.OfSource) },
+        };
+        Outcome outcome = await router.SendAsync(new Command { FinishSending = end }, http);
         RunReport report = outcome.Report ?? throw new ProblemException(Problems.RunEnded());
         RunState run = report.Run;
         if (!run.IsFinished)

@@ -26,8 +26,7 @@ internal readonly record struct ScaleTarget(int Nodes, int Workers)
         Member[] alive = [.. report.Members.Where(member => member is { IsVoter: true, IsUnreachable: false })];
         var voters = new Group(alive.Length, alive.Sum(voter => voter.Threads), alive.Sum(voter => voter.FullRate));
         var workers = new Group(totals.Workers, totals.Threads - voters.Threads, totals.FullRate - voters.Rate);
-        double iterations = report.HasIterationsDue ? report.IterationsDue : report.IterationsLeft;
-        double rate = iterations / drainTarget.TotalSeconds;
+        double rate = report.IterationsDue / drainTarget.TotalSeconds;
         double jobs = (double)report.Pending + report.Running - report.Paused;
 
         // Until a worker has been measured, assume that it is like a voter.

@@ -78,8 +78,7 @@ internal sealed record Verdict(
     {
         if (condition.IsDown)
         {
-            // Before 0.27, a halted node gives its reason only as a refusal.
-            string cause = node.Reason ?? node.Refusal ?? "";
+            string cause = node.Reason ?? "";
             return Down(condition.Headline!, cause, condition.IsHalted ? [] : WarningsBeside(cause));
         }
 

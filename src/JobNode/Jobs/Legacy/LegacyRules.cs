@@ -57,12 +57,6 @@ internal sealed class LegacyRules
     /// </summary>
     public bool MayHaveContentKeys { get; private set; }
 
-    /// <summary>Whether the state requires a node that supports leases and proofs.</summary>
-    public bool UsesLeases => _tables.Deliveries.Leases.Active.Next > 0 || _tables.Jobs.Proofs.Points.Count > 0;
-
-    /// <summary>Whether the state requires a node that supports pausing.</summary>
-    public bool UsesPauses => _tables.Pauses.All.Count > 0 || _tables.Queues.Pending.PausedCount > 0;
-
     /// <summary>Older versions reject a snapshot with a client or consumer that has this number or a higher one.</summary>
     public int MaxClients => HasNamedClients ? Limits.MaxClients : ClientBuckets.Count;
 
@@ -94,20 +88,6 @@ internal sealed class LegacyRules
 
     /// <summary>Returns the owner that a pull would be restricted to.</summary>
     public Owner? Restrict(Owner? owner) => HasNamedClients ? owner : null;
-
-    /// <summary>Whether a change of a client's jobs must wait for NameClients, because it might hit those of others.</summary>
-    /// <param name="clients">The numbers that the selected name has, or null for all clients.</param>
-    /// <param name="isRule">Whether the change also applies to later jobs. A rule names exactly one bucket.</param>
-    public bool NeedsNames(int[]? clients, bool isRule)
-    {
-        if (_tables.Clients.Buckets is not { } buckets || clients is null)
-        {
-            return false;
-        }
-
-        bool sharesBucket = clients.Any(bucket => buckets.Of(bucket).Count > 1);
-        return sharesBucket || (isRule && clients.Length != 1);
-    }
 
     /// <summary>
     /// Turns each bucket that has jobs into a client. The jobs of a shared bucket cannot be told apart, so they stay together

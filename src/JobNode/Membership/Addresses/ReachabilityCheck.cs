@@ -88,11 +88,8 @@ internal sealed class ReachabilityCheck(
             ? $"The leader cannot reach this node. On the leader, {problem}"
             : null;
 
-    /// <summary>
-    /// Whether to probe a node: a connected worker, or a connected voter that has stopped storing entries. Nodes before 0.26,
-    /// which report no settings, are skipped, because their own status would not show the problem that the leader finds.
-    /// </summary>
-    private bool NeedsCheck(NodeInfo node) => node is { IsConnected: true, Member: { Draining: false, Settings.IsEmpty: false } }
+    /// <summary>Whether to probe a node: a connected worker, or a connected voter that has stopped storing entries.</summary>
+    private bool NeedsCheck(NodeInfo node) => node is { IsConnected: true, Member.Draining: false }
         && (!voters.Contains(VoterName.Of(node.Member)) || node.Stall >= VoterProgress.Timeout);
 
     private sealed class Target(Member node)

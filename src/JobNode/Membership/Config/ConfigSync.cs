@@ -192,18 +192,11 @@ internal sealed class ConfigSync(
 
     private async Task FetchAsync(string address, CancellationToken token)
     {
-        try
+        var request = new RulesRequest { KnownDigest = known.Current.Digest };
+        RulesReply reply = await network.ClientOf(address).ReadRulesAsync(request, cancellationToken: token);
+        if (reply.Config is { } config && !leaderConfig.IsLeading)
         {
-            var request = new RulesRequest { KnownDigest = known.Current.Digest };
-            RulesReply reply = await network.ClientOf(address).ReadRulesAsync(request, cancellationToken: token);
-            if (reply.Config is { } config && !leaderConfig.IsLeading)
-            {
-                known.Adopt(config);
-            }
-        }
-        catch (RpcException error) when (error.StatusCode == StatusCode.Unimplemented)
-        {
-            // The leader runs a version before 0.26, and a cluster with such a voter stores no config.
+            known.Adopt(config);
         }
     }
 }

@@ -16,14 +16,11 @@ internal sealed class LeaderConfig(
     RaftNode raft,
     Proposer proposer,
     ReplicatedJobs jobs,
-    VoterSet voters,
     KnownConfig known,
     NodeOptions options,
     TimeProvider time)
     : ILeaderService
 {
-    private static readonly TimeSpan NegotiationPollInterval = TimeSpan.FromMilliseconds(100);
-
     private readonly NodeCredentials? _credentials = NodeCredentials.Of(options);
 
     /// <summary>Guards <see cref="_adopted"/>, so that the config is adopted in the order of the log.</summary>
@@ -51,8 +48,7 @@ internal sealed class LeaderConfig(
         return isLeader ? Adopt() : throw new LeaderLostException(mayBeLogged: false);
     }
 
-    /// <summary>Returns the whole config. The caller must have passed a read barrier, and checked that all voters run a version
-    /// that can store a config.</summary>
+    /// <summary>Returns the whole config. The caller must have passed a read barrier.</summary>
     public async Task<ClusterConfig> ReadAsync(CancellationToken token)
     {
         await RecordCaIfNewAsync(token);
@@ -76,11 +72,6 @@ internal sealed class LeaderConfig(
             long term = raft.Term;
             await ReadViewAsync(leading);
             Volatile.Write(ref _caughtUpTerm, term);
-            while (_credentials is not null && !voters.Supports(LogProtocol.Config))
-            {
-                await Task.Delay(NegotiationPollInterval, time, leading);
-            }
-
             await RecordCaIfNewAsync(leading);
             await Task.Delay(Timeout.InfiniteTimeSpan, time, leading);
         }

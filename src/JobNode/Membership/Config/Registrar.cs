@@ -23,7 +23,7 @@ internal sealed class Registrar(LeaderConfig config, VoterSet voters, NodeOption
     public async Task<string> EnrollAsync(
         NodeIdentity node, EnrollRequest request, ByteString invitation, CancellationToken token)
     {
-        if (!voters.Supports(LogProtocol.Config))
+        if (!voters.Supports(LogProtocol.Oldest))
         {
             throw new LeaderLostException(mayBeLogged: false);
         }

@@ -178,8 +178,8 @@ internal sealed partial class ClusterJoiner(
     }
 
     /// <summary>
-    /// Takes the protocols of a new cluster's voters from their greetings. Its leader would otherwise learn them only after its
-    /// first entries, and log those under the rules of the oldest version.
+    /// Takes the protocols of a new cluster's voters from their greetings. Its first entry would otherwise wait for the leader's
+    /// first report.
     /// </summary>
     private void NegotiateProtocol(IReadOnlyList<string> ids, GreetReply?[] replies)
     {

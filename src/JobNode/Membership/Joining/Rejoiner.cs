@@ -34,7 +34,7 @@ internal sealed class Rejoiner(
     private string Problem => $"The data in {directory.Root} is corrupt: {startup.Corruption}.";
 
     /// <summary>Handles a leader's notice that this voter was removed, by starting over as a new node. It first verifies that the
-    /// sender leads this node's cluster, because up to version 0.9, a leader of another cluster sends that notice too.</summary>
+    /// sender leads this node's cluster, because the notice alone does not prove that.</summary>
     public async Task OnRemovedAsync(string leader, CancellationToken token)
     {
         if (discovery.MayFollow && await discovery.GreetAsync(leader, token) is { } reply)

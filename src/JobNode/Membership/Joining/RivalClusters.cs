@@ -203,9 +203,7 @@ internal sealed class RivalClusters(
         bool hasSeveralVoters = other is { IsMember: true, IsAlone: false };
         bool isPeer = other.Peers.Contains(self.Cluster) || other.Peers.Contains(calledAddress);
         bool yieldsAsPeer = isPeer && (hasYielded || (hasLeader && hasSeveralVoters));
-
-        // Up to version 0.22, a node does not name its voters. But it calls only them and its peers, so its call is enough.
-        if (voters.IsSoleVoter && (yieldsAsPeer || (hasSeveralVoters && other.Protocol < LogProtocol.VersionMarkers)))
+        if (voters.IsSoleVoter && yieldsAsPeer)
         {
             return true;
         }

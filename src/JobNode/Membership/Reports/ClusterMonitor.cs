@@ -115,7 +115,6 @@ internal sealed partial class ClusterMonitor(
                 if (config.AdoptIfCaughtUp() is { } inEffect)
                 {
                     full.ConfigDigest = inEffect.Digest;
-                    WarnOfNodesWithoutConfig(full, inEffect);
                     ResolveSettings(tracker);
                 }
 
@@ -134,18 +133,6 @@ internal sealed partial class ClusterMonitor(
     }
 
     private static RpcException NotLeader() => new(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
-
-    /// <summary>Adds a warning to each node whose version ignores the cluster's stored tokens and settings. Only workers can be
-    /// that old, because nothing is stored until every voter supports it.</summary>
-    private static void WarnOfNodesWithoutConfig(Report report, ConfigView inEffect)
-    {
-        bool IgnoresConfig(Member node) => inEffect.Digest != 0 && node.Protocol is > 0 and < LogProtocol.Config;
-        foreach (Member node in report.Members.Where(IgnoresConfig))
-        {
-            node.Warnings.Add(
-                $"jobnode {node.Version} ignores the tokens and settings that the cluster has stored. Upgrade this node.");
-        }
-    }
 
     /// <summary>Sends a report to every node with an open session. The leader, too, gets reports only once it has connected to
     /// itself, because until then they describe it only by a placeholder.</summary>

@@ -38,12 +38,6 @@ internal static class Refusals
                 + "has expired: pull results, shorten --retention, or let programs share a token name.";
         }
 
-        if (tables.Capacity.RefusesNewBatches)
-        {
-            yield return $"New batches are refused, because {LegacyRules.MaxBatches} have jobs. Upgrade every voter to 0.14, "
-                + "which has no such limit.";
-        }
-
         if (tables.Pauses.IsFull)
         {
             yield return "Some new pauses are refused, because there are too many. Resume the batches that need none.";

@@ -42,9 +42,7 @@ internal sealed class ReportReceiver(
         voters.SetProtocol(report.Totals?.Protocol ?? 0);
         if (downgrades.IsMarkerDue)
         {
-            // The last voter has been upgraded, so the version marker is due, which keeps older versions from opening the data.
-            // The loop that applies entries writes it. Wake that loop now, because an idle cluster may not commit another entry
-            // soon.
+            // The loop that applies entries writes the version marker. Wake it, because an idle cluster may commit nothing soon.
             log.OnCommitted?.Invoke();
         }
 

@@ -71,7 +71,7 @@ internal static class Candidates
     /// burst of requests, which could make a smaller worker look large enough.
     /// </summary>
     /// <param name="worker">The candidate.</param>
-    /// <param name="voters">The live voters. Up to 0.19, a node reports no sizes.</param>
+    /// <param name="voters">The live voters.</param>
     public static bool LowersRoom(Member worker, Member[] voters)
     {
         Member[] known = [.. voters.Where(voter => voter.HasQueueRoom)];

@@ -175,7 +175,7 @@ internal sealed class AdmissionControl(
     private Eviction? FreeOnSharedDisk(JobTables tables, long roomBytes, long excessBytes)
     {
         bool mayFit = tables.Footprint.Bytes - tables.Footprint.MaxFreedBy(tables.Queues.Cancelled.Count) < roomBytes;
-        return mayFit ? Eviction.Of(history.FindCancelled(tables, excessBytes, protocol()), EvictionReason.Disk) : null;
+        return mayFit ? Eviction.Of(history.FindCancelled(tables, excessBytes), EvictionReason.Disk) : null;
     }
 
     /// <summary>
@@ -199,7 +199,7 @@ internal sealed class AdmissionControl(
         }
 
         Command? command = sparesResults
-            ? history.FindCancelled(tables, excessBytes, protocol())
+            ? history.FindCancelled(tables, excessBytes)
             : history.FindAny(tables, excessBytes, protocol());
         return Eviction.Of(command, room.Reason);
 

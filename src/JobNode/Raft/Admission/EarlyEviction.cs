@@ -39,7 +39,7 @@ internal sealed class EarlyEviction(EntryClock clock)
     /// </summary>
     public Command? FindAny(JobTables tables, long bytes, uint protocol)
     {
-        if ((FindOld(tables, bytes, protocol) ?? FindCancelled(tables, bytes, protocol)) is { } command)
+        if ((FindOld(tables, bytes, protocol) ?? FindCancelled(tables, bytes)) is { } command)
         {
             return command;
         }
@@ -53,16 +53,9 @@ internal sealed class EarlyEviction(EntryClock clock)
     /// </summary>
     /// <param name="tables">The state.</param>
     /// <param name="bytes">How much to free. That may take several commands.</param>
-    /// <param name="protocol">The log protocol that all voters support. If it lacks tombstones, cancelled jobs stay for as long
-    /// as pulled ones.</param>
-    public Command? FindCancelled(JobTables tables, long bytes, uint protocol)
+    public Command? FindCancelled(JobTables tables, long bytes)
     {
-        if (protocol < LogProtocol.Tombstones)
-        {
-            return null;
-        }
-
-        if (protocol >= LogProtocol.TombstoneExpiry && tables.Jobs.Tombstones.OldestMs < OldEnoughMs(tables))
+        if (tables.Jobs.Tombstones.OldestMs < OldEnoughMs(tables))
         {
             uint max = (uint)Math.Min(Limits.MaxJobsPerCommand, 1 + (bytes / Table<Tombstone>.ItemBytes));
             return new Command { ExpireTombstones = new Expire { FinishedBeforeMs = OldEnoughMs(tables), Max = max } };

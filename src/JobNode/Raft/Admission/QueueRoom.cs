@@ -141,14 +141,6 @@ internal sealed record QueueRoom(
 
     private static int MinorityOf(int voters) => (voters - 1) / 2;
 
-    /// <summary>
-    /// Returns a voter's memory for the queue in bytes, or null if unknown. Versions up to 0.19 report only whether they have run
-    /// out, which counts as 0.
-    /// </summary>
-    private static long? MemoryOf(Member voter) => voter switch
-    {
-        { HasQueueRoom: true } => Math.Max(0, voter.QueueRoom),
-        { MemoryLow: true } => 0,
-        _ => null,
-    };
+    /// <summary>Returns a voter's memory for the queue in bytes, or null if it has not reported yet.</summary>
+    private static long? MemoryOf(Member voter) => voter.HasQueueRoom ? Math.Max(0, voter.QueueRoom) : null;
 }

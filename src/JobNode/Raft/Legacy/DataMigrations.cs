@@ -5,24 +5,25 @@ using JobNode.Settings;
 
 namespace JobNode.Raft.Legacy;
 
-/// <summary>The commands that switch the state machine to newer rules. The leader logs each once all voters support it.</summary>
-internal sealed class DataMigrations(VoterSet voters, NodeOptions options)
+/// <summary>The commands that switch the state machine to newer rules. The leader puts them into its first entry.</summary>
+internal sealed class DataMigrations(NodeOptions options)
 {
     public void AddDue(Entry entry, JobTables tables)
     {
-        if (tables.Clients.Buckets is { } buckets && IsSupported(LogProtocol.NamedClients))
+        if (tables.LegacyRules.HasFairLimits)
         {
-            entry.Commands.Add(new UnnamedTokens(ReadTokens).NameClients(buckets, tables.LegacyRules.PausesOfBuckets));
+            return;
         }
 
-        if (!tables.LegacyRules.HasFairLimits && IsSupported(LogProtocol.FairLimits))
+        var tokens = new UnnamedTokens(ReadTokens);
+        if (tables.Clients.Buckets is { } buckets)
         {
-            entry.Commands.Add(new Command { UseFairLimits = true });
-            entry.Commands.Add(new UnnamedTokens(ReadTokens).RepairPauses(tables));
+            entry.Commands.Add(tokens.NameClients(buckets, tables.LegacyRules.PausesOfBuckets));
         }
+
+        entry.Commands.Add(new Command { UseFairLimits = true });
+        entry.Commands.Add(tokens.RepairPauses(tables));
     }
-
-    private bool IsSupported(uint feature) => voters.Supports(feature) || voters is { IsSoleVoter: true, Learner: null };
 
     private IEnumerable<TokenFile.Token> ReadTokens()
     {

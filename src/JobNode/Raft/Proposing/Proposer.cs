@@ -22,6 +22,7 @@ internal sealed class Proposer(
     Replicator replicator,
     ReplicatedJobs jobs,
     VoterSet voters,
+    ProtocolFloor floor,
     EntryClock clock,
     AdmissionControl admission,
     EvictionNotices notices,
@@ -249,6 +250,11 @@ internal sealed class Proposer(
             long term = raft.Term;
             CancellationToken leading = raft.LeadershipToken;
             await CatchUpAsync(term);
+            if (!floor.IsReached)
+            {
+                await voters.Negotiated.WaitAsync(leading);
+            }
+
             _createEntry ??= CreateEntry;
             NextEntry next = jobs.Read(_createEntry);
             while (next.Eviction is { } eviction)
@@ -350,13 +356,8 @@ internal sealed class Proposer(
     private NextEntry CreateEntry(JobTables tables)
     {
         var entry = new Entry();
-
-        // Add the data migrations that are due. Fair limits are the last of them, so a state that has those needs none. A new
-        // cluster runs the migrations too, in its first entries.
-        if (!tables.LegacyRules.HasFairLimits)
-        {
-            migrations.AddDue(entry, tables);
-        }
+        floor.StopOldVoters(entry);
+        migrations.AddDue(entry, tables);
 
         AdmittedCommands? admitted = null;
         Eviction? eviction = null;
@@ -376,7 +377,7 @@ internal sealed class Proposer(
         }
 
         CommandPreparer.Prepare(tables, entry);
-        clock.Stamp(entry, tables, mayMoveLeases: voters.Supports(LogProtocol.TimeJumps));
+        clock.Stamp(entry, tables);
         return new NextEntry(entry, eviction, admitted);
     }
 

@@ -9,8 +9,8 @@ namespace JobNode.Scheduler.Runners;
 internal sealed class ExpectedRunners(Report? lastReport, Func<string, bool> isUnavailable)
 {
     /// <summary>
-    /// How long to wait for them. If the old leader went silent without closing its connections, a runner up to 0.24 looks for
-    /// the new one only after its keep-alive ping has timed out.
+    /// How long to wait for them. If the old leader went silent without closing its connections, a runner may look for the new
+    /// one only after its keep-alive ping has timed out.
     /// </summary>
     public static readonly TimeSpan GracePeriod = TimeSpan.FromSeconds(5);
 

@@ -1,15 +1,11 @@
-// Needed for running clusters of version 0.13 or older, which this version must not join.
-using System.Net;
 using Grpc.Core;
-using JobNode.Api.Proxying;
 using JobNode.Client.Protocol;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Security;
 using JobNode.Storage;
 using JobNode.Transport;
 
-namespace JobNode.Hosting.Legacy;
+namespace JobNode.Hosting;
 
 /// <summary>
 /// Looks for nodes that are too old before this one opens its log or its ports. Afterwards, it might already have voted, been
@@ -29,14 +25,16 @@ internal sealed class OldPeers(IServiceProvider node)
     {
         Other,
         Old,
-        SupportedLeader,
+
+        /// <summary>A leader that refuses old nodes itself, as one of 0.34 does not.</summary>
+        StrictLeader,
     }
 
     /// <exception cref="IOException">This node's cluster is running, and is too old.</exception>
     public async Task RequireNoneAsync()
     {
-        // This voter has already run a supported version with the others.
-        if (_addresses.ProtocolOf(_name.Authority) >= LogProtocol.Oldest)
+        // This node's own record is not enough: 0.34 runs beside voters that this version refuses.
+        if (_addresses.HasVoters && _addresses.KnownVoters.All(voter => _addresses.ProtocolOf(voter.Name) >= LogProtocol.Oldest))
         {
             return;
         }
@@ -51,9 +49,8 @@ internal sealed class OldPeers(IServiceProvider node)
         await foreach (Task<(string, Peer)> probe in Task.WhenEach(probes))
         {
             (string address, Peer peer) = await probe;
-            if (peer == Peer.SupportedLeader)
+            if (peer == Peer.StrictLeader)
             {
-                // That leader refuses any old node, so the other replies do not matter.
                 await timeout.CancelAsync();
                 return;
             }
@@ -83,31 +80,17 @@ internal sealed class OldPeers(IServiceProvider node)
                 return Peer.Other;
             }
 
-            if (reply.Protocol < LogProtocol.Oldest && await LacksSendersAsync(address, token))
+            if (reply.Protocol < LogProtocol.Oldest)
             {
                 return Peer.Old;
             }
 
-            return reply.Leader == reply.Address ? Peer.SupportedLeader : Peer.Other;
+            return reply.Leader == reply.Address && reply.Protocol > LogProtocol.Oldest ? Peer.StrictLeader : Peer.Other;
         }
         catch (Exception error) when (error is RpcException or HttpRequestException or OperationCanceledException)
         {
-            // With a join token, a node up to 0.9 fails the handshake.
-            string? rejection = node.GetRequiredService<PeerAuthFailures>().Current.GetValueOrDefault(address);
-            return rejection == Upgrades.DescribeOld() ? Peer.Old : Peer.Other;
+            // It is down, or no node of this cluster. If an old one appears later, its report or its session reveals it.
+            return Peer.Other;
         }
-    }
-
-    /// <summary>A greeting has no protocol up to 0.14, so 0.14 is told from older versions by a route that it added.</summary>
-    private async Task<bool> LacksSendersAsync(string address, CancellationToken token)
-    {
-        using var request = new HttpRequestMessage(
-            HttpMethod.Get, new Uri(_network.UriOf(address), $"{LeaderProxy.Prefix}/senders"))
-        {
-            Version = HttpVersion.Version20,
-            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
-        };
-        using HttpResponseMessage response = await _network.Http.SendAsync(request, token);
-        return response.StatusCode == HttpStatusCode.NotFound;
     }
 }
