@@ -78,7 +78,7 @@ public sealed class NackTests
     }
 
     [Fact]
-    public void A_backup_keeps_the_delays_and_a_version_that_skips_them_gets_every_result()
+    public void A_backup_keeps_the_delays()
     {
         Enqueue(1, 2, 3, 4, 5);
         Lease(key: 1, top: 4);
@@ -91,8 +91,8 @@ public sealed class NackTests
 
         Assert.Equal("0.30", JobSnapshot.ReadHeader(new MemoryStream(backup)).NeededVersion);
         Assert.Equal(_machine.Tables.Checksum, JobSnapshot.Read(new MemoryStream(backup)).Checksum);
-        _machine.Tables = JobSnapshot.Read(SkipNacks(backup));
-        Assert.Equal([(1, 2), (2, 2), (3, 1), (5, 1)], Lease(key: 2));
+        _machine.Tables = JobSnapshot.Read(new MemoryStream(backup));
+        Assert.Equal([(3, 1), (5, 1)], Lease(key: 2));
     }
 
     [Fact]
@@ -149,28 +149,6 @@ public sealed class NackTests
         Assert.InRange(Table<LeaseRecord>.ItemBytes, 0, Footprint.DeliveryBytes);
 
         static uint DelayOf(int id) => (uint)id * 37 % 100;
-    }
-
-    /// <summary>Drops the fields that versions before 0.30 do not know. The leases are the last records of this backup.</summary>
-    private static MemoryStream SkipNacks(byte[] backup)
-    {
-        var input = new MemoryStream(backup);
-        var output = new MemoryStream();
-        SnapshotHeader header = SnapshotHeader.Parser.ParseDelimitedFrom(input);
-        header.Nacks = null;
-        header.WriteDelimitedTo(output);
-        for (uint left = header.Jobs + header.Pulls; left > 0; left--)
-        {
-            Empty.Parser.ParseDelimitedFrom(input).WriteDelimitedTo(output);
-        }
-
-        while (input.Position < input.Length)
-        {
-            new SnapshotLease(SnapshotLease.Parser.ParseDelimitedFrom(input)) { Nack = null }.WriteDelimitedTo(output);
-        }
-
-        output.Position = 0;
-        return output;
     }
 
     private void Enqueue(params int[] ids) => Array.ForEach(ids, id => _machine.Apply(

@@ -8,6 +8,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Queries;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;
@@ -147,6 +148,18 @@ public sealed class FormatTests : IDisposable
         Assert.Equal(
             (await File.ReadAllLinesAsync(FormatSamples.PathOf($"{version}.jobs"))).Where(IsPending),
             cluster.JobsOf(0).Read(ListJobs).Where(IsPending));
+    }
+
+    [Fact]
+    public async Task The_retries_that_a_backup_of_0_30_keeps_apart_are_restored()
+    {
+        string backup = FormatSamples.PathOf("0.30.backup");
+        await using FileStream file = File.OpenRead(backup);
+        Assert.NotNull(JobSnapshot.ReadHeader(file).Nacks);
+
+        await OfflineData.RestoreAsync(backup, DataPath);
+
+        Assert.True(ReadState().Deliveries.Leases.HasRetriesAhead);
     }
 
     [Fact]

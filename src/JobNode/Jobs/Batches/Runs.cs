@@ -26,7 +26,6 @@ internal sealed class Runs(BatchStore batches)
     private readonly Dictionary<UInt128, BatchRuns> _byBatch = [];
     private readonly Dictionary<UInt128, ClientRuns> _byClient = [];
     private readonly SourceIndex _current = new();
-    private int _runsOfCurrentProtocol;
 
     public Table<Run> Records { get; } = new();
 
@@ -34,9 +33,6 @@ internal sealed class Runs(BatchStore batches)
 
     /// <summary>The number of the latest run.</summary>
     public ulong LastNumber { get; set; }
-
-    /// <summary>Whether any run <see cref="Run.NeedsCurrentProtocol"/>.</summary>
-    public bool NeedsCurrentProtocol => _runsOfCurrentProtocol > 0;
 
     public ref readonly Run this[RunSlot slot] => ref Records[slot.Index];
 
@@ -423,7 +419,6 @@ internal sealed class Runs(BatchStore batches)
 
     private void AddToTotals(in Run run, int delta)
     {
-        _runsOfCurrentProtocol += run.NeedsCurrentProtocol ? delta : 0;
         if (run.IsSuperseded)
         {
             run.ClientRuns.AddSuperseded(run.Jobs, delta);

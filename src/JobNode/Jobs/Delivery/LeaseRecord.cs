@@ -48,7 +48,7 @@ internal readonly record struct LeaseRecord : ITableItem
     /// <summary>Whether it is leased again, because the lease of its previous delivery has expired.</summary>
     public bool FollowsExpiry => Sequence != 0 && Deliveries > 1 && RetryRank == 0;
 
-    /// <summary>What versions before 0.28 know of it. To them, a result that was handed back is available.</summary>
+    /// <summary>What the first checksum of a backup with <see cref="BackupNacks"/> covers.</summary>
     public LeaseRecord WithoutNack => new() { Job = Job, Sequence = Sequence, Deliveries = Deliveries };
 
     UInt128 ITableItem.Key => Job;
@@ -71,16 +71,16 @@ internal readonly record struct LeaseRecord : ITableItem
         };
     }
 
-    /// <param name="isBackup">See <see cref="BackupNacks"/>.</param>
-    public SnapshotLease ToMessage(bool isBackup)
+    public SnapshotLease ToMessage() => new()
     {
-        var nack = new SnapshotLease { IsAhead = IsAhead, RetryRank = RetryRank, RetryMs = RetryMs, NackedBy = NackedBy };
-        SnapshotLease lease = isBackup && NackedBy != 0 ? new SnapshotLease { Nack = nack } : nack;
-        lease.Job = Job.ToBytes();
-        lease.LeaseSequence = Sequence;
-        lease.Deliveries = Deliveries;
-        return lease;
-    }
+        Job = Job.ToBytes(),
+        LeaseSequence = Sequence,
+        Deliveries = Deliveries,
+        IsAhead = IsAhead,
+        RetryRank = RetryRank,
+        RetryMs = RetryMs,
+        NackedBy = NackedBy,
+    };
 
     public UInt128 Hash()
     {

@@ -30,10 +30,10 @@ internal sealed class Leases
 
     public RetryQueue Retries { get; }
 
-    /// <summary>Whether any result has been handed back. Otherwise, the state is one that versions before 0.28 know.</summary>
+    /// <summary>Whether any result has been handed back.</summary>
     public bool HasNacks => _nacked > 0;
 
-    /// <summary>Whether any result <see cref="LeaseRecord.IsAhead"/>, which versions before 0.30 do not know.</summary>
+    /// <summary>Whether any result <see cref="LeaseRecord.IsAhead"/>.</summary>
     public bool HasRetriesAhead => _ahead > 0;
 
     /// <summary>What the nacks add to the state's checksum.</summary>

@@ -22,8 +22,7 @@ internal sealed class JobSnapshot : IDisposable
 
     /// <param name="tables">The state.</param>
     /// <param name="origin">The fields of the header that the state does not determine, such as the cluster.</param>
-    /// <param name="isBackup">Whether to leave out the secret jobs, and to put the nacks where older versions skip them
-    /// (<see cref="BackupNacks"/>).</param>
+    /// <param name="isBackup">Whether to leave out the secret jobs.</param>
     public JobSnapshot(JobTables tables, SnapshotHeader? origin = null, bool isBackup = false)
     {
         tables.Jobs.CheckCounts();
@@ -62,12 +61,6 @@ internal sealed class JobSnapshot : IDisposable
         _header.Cancellations.Add(tables.Queues.Cancellations.All);
         _header.Consumers.Add(tables.Deliveries.Pulls.Consumers.All);
         tables.LegacyRules.WriteTo(_header);
-        if (isBackup && tables.Deliveries.Leases.HasNacks)
-        {
-            _header.Nacks = new BackupNacks { Digest = _header.Digest, RetryShiftMs = _header.RetryShiftMs };
-            _header.Digest = (tables.ChecksumWithoutNacks - _omitted.Checksum).ToBytes();
-            _header.RetryShiftMs = 0;
-        }
 
         int maxConsumers = tables.LegacyRules.MaxClients;
         _sections =
@@ -87,7 +80,7 @@ internal sealed class JobSnapshot : IDisposable
             ToSection(tables.Batches.Records.Freeze(), tables.Batches.Saved.Freeze(), tables.Batches.Saved.Freeze()),
             ToSection(tables.Runs.Records.Freeze(), run => run.ToState()),
             ToSection(tables.Labels.Records.Freeze(), tables.Labels.LongNames.Freeze(), tables.Runs.Records.Freeze()),
-            ToSection(tables.Deliveries.Leases.Records.Freeze(), lease => lease.ToMessage(isBackup)),
+            ToSection(tables.Deliveries.Leases.Records.Freeze(), lease => lease.ToMessage()),
             ToSection(tables.Jobs.Proofs.Points.Freeze(), point => new SnapshotProofPoint
             {
                 Job = point.Job.ToBytes(),
