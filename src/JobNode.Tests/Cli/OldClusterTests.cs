@@ -1,4 +1,3 @@
-using JobNode.Api.Legacy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
@@ -51,20 +50,6 @@ public sealed class OldClusterTests : IDisposable
         node.Status = TestStatus.StatusOf(
             TestStatus.Node("a", "leader"), TestStatus.Unreachable("b") with { Version = "0.13.0" });
         Assert.Equal($"{FakeNode.NewId}\n", (await node.RunAsync($"enqueue {_file} -i 3")).Output);
-    }
-
-    [Theory]
-    [InlineData("false", 0)]
-    [InlineData("true", 1)]
-    [InlineData(null, 1)] // Up to 0.16.
-    public async Task Jobs_are_listed_only_where_a_run_of_0_13_may_exist(string? mayExist, int listings)
-    {
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-            http.Request.Path == OldRuns.Path ? mayExist ?? FakeNode.ProblemOf("path-unknown", http.Response.StatusCode = 404)
-            : http.Request.Method == "GET" ? "{\"jobs\":[]}"
-            : FakeNode.Accepted);
-        Assert.Equal($"{FakeNode.NewId}\n", (await node.RunAsync($"enqueue {_file} -i 3 --hash sha256")).Output);
-        Assert.Equal(listings, node.Calls.Count(call => call.StartsWith("GET /jobs?", StringComparison.Ordinal)));
     }
 
     public void Dispose() => _file.Dispose();

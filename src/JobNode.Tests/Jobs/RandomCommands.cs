@@ -88,8 +88,6 @@ internal sealed class RandomCommands(int seed)
             Settings = settings,
             Rows = JobRow.ToBytes([.. files.Select(JobRow.Of)]),
             Names = { files.Select(file => file.Name) },
-            Paths = { files.Select(file => file.Path) },
-            LegacyKeys = { files.Select(file => file.LegacyKey) },
         };
     }
 

@@ -22,7 +22,7 @@ internal static class AccessTable
             """),
         (AnyToken, [], ["compute-only", "voter"], """
             GET /status, GET /members, GET /events, GET /certificates, GET /metrics, GET /caller, POST /logout
-            GET /jobs, GET /jobs/{id}, GET /jobs/{id}/history, GET /jobs/{id}/proof, GET /results, GET /old-runs
+            GET /jobs, GET /jobs/{id}, GET /jobs/{id}/history, GET /jobs/{id}/proof, GET /results
             GET /batches, GET /batches/{name}, GET /clients, GET /dashboard/estimate
             """),
         (["enqueue", "admin"], [], ["compute-only", "voter"], """

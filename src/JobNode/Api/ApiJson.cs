@@ -39,6 +39,5 @@ namespace JobNode.Api;
 [JsonSerializable(typeof(List<SettingView>))]
 [JsonSerializable(typeof(EnrollmentView))]
 [JsonSerializable(typeof(LoginView))]
-[JsonSerializable(typeof(bool?))]
 [JsonSerializable(typeof(string))]
 internal sealed partial class ApiJson : JsonSerializerContext;

@@ -115,7 +115,6 @@ internal static class ApiRegistration
         BulkEnqueueEndpoint.Map(jobs);
         jobs.MapSecretJobs();
         jobs.MapSenders();
-        jobs.MapOldRuns();
         RouteGroupBuilder cluster = api.MapGroup("");
         cluster.MapCluster();
         cluster.MapEvents();

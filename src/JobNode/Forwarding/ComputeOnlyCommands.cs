@@ -72,8 +72,6 @@ internal static class ComputeOnlyCommands
     private static bool IsValid(FileJobs files) => files is { Count: >= 1 and <= Limits.MaxJobsPerCommand, Settings: not null }
         && HasValidSettings(files.Settings)
         && files.Rows.Length == files.Count * Unsafe.SizeOf<JobRow>()
-        && files.Paths.Count == files.Count
-        && files.LegacyKeys.Count == files.Count
         && Enumerable.Range(0, files.Count).All(i => files.RowAt(i).Id != UInt128.Zero && IsName(files.Names[i]));
 
     private static bool IsValid(Pull pull) => pull.Top is >= 1 and <= Limits.MaxJobsPerCommand

@@ -280,7 +280,6 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
             ClientNumber = (ushort)tables.Clients.Register(command),
             Digest = hasResult ? row.Result : job.Digest,
         };
-        tables.LegacyRules.OnAdded(job.Function, hasOwnKey: key.Key != UInt128.Zero && label.Source == 0);
         tables.Jobs.Add(job, key, label);
         if (label.Run.Exists)
         {

@@ -55,17 +55,4 @@ internal readonly record struct JobRow
 internal static class FileJobsExtensions
 {
     public static ref readonly JobRow RowAt(this FileJobs files, int index) => ref JobRow.FromBytes(files.Rows.Span)[index];
-
-    /// <summary>Returns a file as the job of an enqueue_file. Works only until the leader has removed the paths.</summary>
-    public static Job ToJob(this FileJobs files, int index)
-    {
-        var job = new Job(files.Settings)
-        {
-            Name = files.Names[index],
-            Path = files.Paths[index],
-            LegacyKey = files.LegacyKeys[index],
-        };
-        files.RowAt(index).CopyTo(job);
-        return job;
-    }
 }

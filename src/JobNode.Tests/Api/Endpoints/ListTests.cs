@@ -57,14 +57,6 @@ public sealed class ListTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal("a", await NamesAsync());
     }
 
-    [Fact]
-    public async Task The_one_file_that_an_old_command_sends_again_is_listed_once()
-    {
-        await FinishAsync(await SendAsync("a", key: _ => $"cli-{Guid.NewGuid():N}-0"));
-        Assert.Equal(1, (await FinishAsync(await SendAsync("a", key: _ => $"cli-{Guid.NewGuid():N}-0"))).Superseded);
-        Assert.Equal("a", await NamesAsync());
-    }
-
     [Theory]
     [InlineData("")]
     [InlineData("&proof=true")]

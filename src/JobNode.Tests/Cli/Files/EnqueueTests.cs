@@ -83,25 +83,6 @@ public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
         Assert.Contains("with this key was cancelled", run.Errors, StringComparison.Ordinal);
     }
 
-    [Theory]
-    [InlineData("sha512", "")]
-    [InlineData("sha256", "-sha256")]
-    public async Task A_run_that_0_13_began_is_continued_under_the_same_names_only(string hash, string keyPart)
-    {
-        Make("a", "b", "c");
-        string scope = Convert.ToHexStringLower(SHA512.HashData("ana\0old"u8))[16..32];
-        string key = $"cli-9-0{keyPart}-{scope}-{Convert.ToHexStringLower(SHA512.HashData("same"u8))}";
-        string flags = $"-i 9 -b old --hash {hash}";
-        string cancelled = LinesOf(await EnqueueAsync($"{PathOf("./a")} {flags} --idempotency-key {key}"))[0];
-        await node.RunAsync("ana", $"cancel {cancelled}");
-        string a = LinesOf(await EnqueueAsync($"{PathOf("./a")} {flags} --idempotency-key {key}-{cancelled}"))[0];
-        string b = LinesOf(await EnqueueAsync($"{PathOf("b")} {flags} --idempotency-key {key}-2"))[0];
-        string[] ids = LinesOf(await EnqueueAsync($"{_directory} {flags}"));
-        Assert.Equal([a, b], ids[..2]);
-        File.Move(PathOf("a"), PathOf("A"));
-        Assert.DoesNotContain(a, LinesOf(await EnqueueAsync($"{_directory} {flags}")));
-    }
-
     [Fact]
     public async Task Nothing_is_sent_when_a_file_is_missing()
     {

@@ -1,6 +1,9 @@
+using System.Net;
 using System.Text;
 using Google.Protobuf;
 using JobNode.Api;
+using JobNode.Api.Enqueuing;
+using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -9,6 +12,7 @@ using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Raft.Proposing;
 
@@ -44,6 +48,23 @@ public sealed class CommandPreparerTests : IDisposable
             string journal = ReadAll(directory);
             Assert.Empty(names.FindAll(name => journal.Contains($"{Hidden}/{name}", StringComparison.Ordinal)));
         }
+    }
+
+    /// <summary>Once it holds a job with a key, such a leader indexes both lists.</summary>
+    [Fact]
+    public async Task Files_reach_a_leader_of_0_34_with_an_empty_path_and_old_key_each()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        var file = new NewJob(new JobSettings { Iterations = 100, SourceKey = 1 }) { Name = "a", Path = $"/{Hidden}/a" };
+        var http = new DefaultHttpContext();
+        http.Features.Set(Caller.Of(IPAddress.Loopback));
+
+        Command[] commands = await cluster.Get<Enqueuer>(0).ToCommandsAsync([file, file with { Name = "b" }], http);
+
+        FileJobs files = Assert.Single(commands).EnqueueFiles;
+        Assert.Equal(["", ""], files.Paths);
+        Assert.Equal(["", ""], files.LegacyKeys);
     }
 
     /// <summary>A node of 0.34 sends both.</summary>
@@ -88,20 +109,6 @@ public sealed class CommandPreparerTests : IDisposable
 
         Assert.False(machine.Tables.LegacyRules.MayHaveOldKeys);
         Assert.Equal((new Job(), new Pull()), (job, pull));
-    }
-
-    [Theory]
-    [InlineData(1UL, false)]
-    [InlineData(0UL, true)]
-    public void Content_keys_are_looked_for_only_after_a_client_has_chosen_a_key(ulong source, bool mayHaveContentKeys)
-    {
-        var machine = new JobStateMachine();
-        var job = new Job { Iterations = 3, SourceKey = source };
-        new JobRow { Id = 1, Key = 2 }.CopyTo(job);
-
-        Assert.Equal(Code.Ok, machine.Apply(LogProtocol.ToEnqueue(job), 1).Code);
-
-        Assert.Equal(mayHaveContentKeys, machine.Tables.LegacyRules.MayHaveContentKeys);
     }
 
     public void Dispose() => _root.Dispose();

@@ -66,7 +66,7 @@ internal static class SenderEndpoints
         sender.Files = Query.ParseFiles(files);
         TimeSpan duration = string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease);
         sender.LeaseMs = (uint)duration.TotalMilliseconds;
-        var options = RunOptions.Parse(run, sender.Files, machine, replace, ownKeys);
+        var options = RunOptions.Parse(run, machine, replace, ownKeys);
         await backpressure.CheckAsync(http.RequestAborted);
         string? warning = options is null ? null : runs.Prepare(http, sender, options);
         Outcome outcome = await router.SendAsync(new Command { BeginSending = sender }, http);

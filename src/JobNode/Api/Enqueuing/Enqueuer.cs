@@ -9,7 +9,6 @@ using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Raft.Proposing;
 using JobNode.Settings;
 using JobNode.Storage;
 
@@ -182,18 +181,13 @@ internal sealed class Enqueuer(
         return count;
     }
 
-    /// <summary>Completes the message of a job that is not a file. Its path is left out.</summary>
+    /// <summary>Completes the message of a job that is not a file.</summary>
     private static Command ToCommand(Job message, in NewJob job, in JobRow row, Caller caller)
     {
         message.Name = job.Name;
         if (job.Key is { OldForms.Length: > 0 } key)
         {
             message.OldKeys.Add(key.OldForms);
-        }
-
-        if (job is { Key.IsRandom: true, Name.Length: > 0 })
-        {
-            message.SourceKey = job.Settings.SourceKey;
         }
 
         row.CopyTo(message);
@@ -204,21 +198,19 @@ internal sealed class Enqueuer(
         return command;
     }
 
-    /// <summary>The paths go only as far as the leader, whose <see cref="CommandPreparer"/> removes them.</summary>
     private static FileJobs ToFileJobs(Job settings, ReadOnlySpan<NewJob> jobs, ReadOnlySpan<JobRow> rows)
     {
         settings.SourceKey = jobs[0].Settings.SourceKey;
         var files = new FileJobs { Settings = settings, Rows = JobRow.ToBytes(rows) };
         files.Names.Capacity = jobs.Length;
-        files.Paths.Capacity = jobs.Length;
-        files.LegacyKeys.Capacity = jobs.Length;
         foreach (ref readonly NewJob job in jobs)
         {
             files.Names.Add(job.Name);
-            files.Paths.Add(job.Path);
-            files.LegacyKeys.Add(job.LegacyKey);
         }
 
+        // A leader of 0.34 expects an element of each per file.
+        files.Paths.Add(Enumerable.Repeat("", jobs.Length));
+        files.LegacyKeys.Add(files.Paths);
         return files;
     }
 

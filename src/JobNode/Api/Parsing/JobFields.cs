@@ -21,7 +21,6 @@ internal sealed class JobFields
     private static readonly int HashIndex = JobField.IndexOf("hash");
     private static readonly int SourceIndex = JobField.IndexOf("source");
     private static readonly int PathIndex = JobField.IndexOf("path");
-    private static readonly int LegacyKeyIndex = JobField.IndexOf("legacyKey");
     private static readonly int RunIndex = JobField.IndexOf("run");
     private static readonly int SecretIndex = JobField.IndexOf("secret");
 
@@ -130,8 +129,7 @@ internal sealed class JobFields
     {
         Name = Names.ParseJobName(texts[NameIndex]),
         Key = ParseKey(texts[KeyIndex], part),
-        Path = ParsePath(texts[PathIndex], "path"),
-        LegacyKey = ParsePath(texts[LegacyKeyIndex], "legacyKey"),
+        Path = ParsePath(texts[PathIndex]),
     };
 
     private JobSettings ParseSettings(string?[] texts, ulong maxIterations)
@@ -181,11 +179,10 @@ internal sealed class JobFields
             return null;
         }
 
-        bool isRandom = !_run.IsEmpty && OldSenders.IsRandomKey(text!);
-        return new OwnKey(key, _mayHaveOldKeys ? LegacySpellings.KeyVariants(text, "enqueue", part) : [], isRandom);
+        return new OwnKey(key, _mayHaveOldKeys ? LegacySpellings.KeyVariants(text, "enqueue", part) : []);
     }
 
-    private string ParsePath(string? text, string field)
+    private string ParsePath(string? text)
     {
         if (text is null)
         {
@@ -195,12 +192,12 @@ internal sealed class JobFields
         if (SourceKey == 0)
         {
             throw new ProblemException(Problems.NameInvalid(
-                $"\"{field}\" identifies a file, which needs the parameter \"source\": add that, or omit \"{field}\"."));
+                "\"path\" identifies a file, which needs the parameter \"source\": add that, or omit \"path\"."));
         }
 
         if (text.Length > MaxPathLength)
         {
-            throw new ProblemException(Problems.NameInvalid($"\"{field}\" must have at most {MaxPathLength} characters."));
+            throw new ProblemException(Problems.NameInvalid($"\"path\" must have at most {MaxPathLength} characters."));
         }
 
         return text;

@@ -19,9 +19,6 @@ internal readonly record struct NewJob(JobSettings Settings)
         init;
     } = "";
 
-    /// <summary>The field "legacyKey". It is never logged either.</summary>
-    public string LegacyKey { get; init; } = "";
-
     /// <summary>The idempotency key that the client chose, if any.</summary>
     public OwnKey? Key { get; init; }
 
@@ -32,5 +29,4 @@ internal readonly record struct NewJob(JobSettings Settings)
 /// <summary>An idempotency key that a client chose.</summary>
 /// <param name="Value">The key under which a new job is stored.</param>
 /// <param name="OldForms">The keys under which an old version may have stored the job; empty in a new cluster.</param>
-/// <param name="IsRandom">Whether an old CLI generated the key for --again, only to force a new job.</param>
-internal sealed record OwnKey(UInt128 Value, ByteString[] OldForms, bool IsRandom = false);
+internal sealed record OwnKey(UInt128 Value, ByteString[] OldForms);

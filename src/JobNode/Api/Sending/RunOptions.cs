@@ -1,6 +1,4 @@
-using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
-using JobNode.Raft;
 
 namespace JobNode.Api.Sending;
 
@@ -13,21 +11,15 @@ internal sealed record RunOptions(string Id, string? Machine, bool Replaces, boo
 {
     /// <returns>Null for a sender without a run.</returns>
     /// <exception cref="ProblemException">A parameter is invalid.</exception>
-    public static RunOptions? Parse(string? run, ulong files, string? machine, string? replace, string? ownKeys)
+    public static RunOptions? Parse(string? run, string? machine, string? replace, string? ownKeys)
     {
         bool replaces = Query.ParseBool(replace, "replace", Problems.ParameterInvalid);
-        bool asksForOwnKeys = Query.ParseBool(ownKeys, "ownKeys", Problems.ParameterInvalid);
+        bool hasOwnKeys = string.IsNullOrEmpty(ownKeys) || Query.ParseBool(ownKeys, "ownKeys", Problems.ParameterInvalid);
         if (run is null && replaces)
         {
             throw new ProblemException(Problems.ParameterInvalid("\"replace\" needs a run: send a random ID as \"run\"."));
         }
 
-        if (run is null)
-        {
-            return null;
-        }
-
-        bool hasOwnKeys = string.IsNullOrEmpty(ownKeys) ? !OldSenders.HasRandomKeys(run, files) : asksForOwnKeys;
-        return new RunOptions(run, machine, replaces, hasOwnKeys);
+        return run is null ? null : new RunOptions(run, machine, replaces, hasOwnKeys);
     }
 }

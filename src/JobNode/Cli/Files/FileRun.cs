@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Api;
@@ -35,7 +34,6 @@ internal sealed class FileRun(ParseResult parsed, ApiClient api, JobOptions opti
     private static readonly JsonEncodedText NameField = JsonEncodedText.Encode("name");
     private static readonly JsonEncodedText PathField = JsonEncodedText.Encode("path");
 
-    private readonly LegacyRun _legacy = new(parsed, api, options, inputs);
     private readonly BulkEnqueue _bulk = new(api, options.Function, wantsResults);
     private readonly RequestSize _requestSize = new(HashOrder.MaxChunkFiles);
     private string _query = $"{options.Query}&source={Uri.EscapeDataString(inputs.Source.Name)}";
@@ -111,11 +109,6 @@ internal sealed class FileRun(ParseResult parsed, ApiClient api, JobOptions opti
                 inputs.Errors.AddRange(chunk.FindAll(file => file.Error is not null)
                     .Select(file => $"{inputs.Files[file.Index].Name} cannot be read: {file.Error!.TrimEnd('.')}."));
                 chunk.RemoveAll(file => file.Error is not null);
-                if (chunk.Count > 0)
-                {
-                    await _legacy.AddAsync(chunk, cancellation);
-                }
-
                 RequestLines lines = spare;
                 lines.Write(CollectionsMarshal.AsSpan(chunk), WriteFields);
                 spare = await sending;
@@ -202,11 +195,6 @@ internal sealed class FileRun(ParseResult parsed, ApiClient api, JobOptions opti
         else
         {
             json.WriteString(PathField, file.EncodeIdentity(stackalloc byte[UsualPathBytes]));
-        }
-
-        if (_legacy.KeyOf(hashed.Index) is { } legacyKey)
-        {
-            json.WriteString("legacyKey"u8, legacyKey);
         }
     }
 }

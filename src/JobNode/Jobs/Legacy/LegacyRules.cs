@@ -45,18 +45,6 @@ internal sealed class LegacyRules
     /// </summary>
     public bool MayHaveOldKeys { get; set; } = true;
 
-    /// <summary>
-    /// Whether a SHA-256 job may have a key that its client chose, as those of 0.13's CLI do. This flag is not stored, so a
-    /// snapshot with any SHA-256 job sets it.
-    /// </summary>
-    public bool MayHaveSha256Keys { get; private set; }
-
-    /// <summary>
-    /// Whether a job may have a key that its client chose, as the files of 0.13's CLI do. This flag is not stored either, so a
-    /// snapshot with any key sets it.
-    /// </summary>
-    public bool MayHaveContentKeys { get; private set; }
-
     /// <summary>Older versions reject a snapshot with a client or consumer that has this number or a higher one.</summary>
     public int MaxClients => HasNamedClients ? Limits.MaxClients : ClientBuckets.Count;
 
@@ -173,18 +161,6 @@ internal sealed class LegacyRules
 
         hash = hash.Add(_tables.Queues.Pending.FirstSequence);
         return _tables.Pauses.All.Aggregate(hash, Pauses.Hash).Finish();
-    }
-
-    public void OnAdded(HashKind function, bool hasOwnKey)
-    {
-        MayHaveContentKeys |= hasOwnKey;
-        MayHaveSha256Keys |= function == HashKind.Sha256 && hasOwnKey;
-    }
-
-    public void OnRestored()
-    {
-        MayHaveContentKeys = _tables.Jobs.Keys.Count > 0;
-        MayHaveSha256Keys = _tables.Jobs.Functions.Contains(HashKind.Sha256);
     }
 
     /// <summary>

@@ -55,7 +55,6 @@ internal static class SnapshotReader
         }
 
         tables.Jobs.IndexRestored();
-        tables.LegacyRules.OnRestored();
         RestorePulls(tables, header, input);
         RestoreLabels(tables, header, input);
         tables.Queues.IndexRestored();

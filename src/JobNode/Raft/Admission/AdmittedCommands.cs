@@ -99,8 +99,6 @@ internal sealed class AdmittedCommands(IReadOnlyList<Command> commands)
                 Settings = files.Settings,
                 Rows = JobRow.ToBytes(JobRow.FromBytes(files.Rows.Span)[..count]),
                 Names = { files.Names.Take(count) },
-                Paths = { files.Paths.Take(count) },
-                LegacyKeys = { files.LegacyKeys.Take(count) },
             },
         };
     }

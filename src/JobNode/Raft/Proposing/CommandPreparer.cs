@@ -1,7 +1,6 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
-using JobNode.Raft.Legacy;
 
 namespace JobNode.Raft.Proposing;
 
@@ -22,11 +21,6 @@ internal static class CommandPreparer
                 LegacyKeys.Resolve(tables, command);
             }
 
-            if (tables.LegacyRules.MayHaveContentKeys)
-            {
-                ContentKeys.Resolve(tables, command);
-            }
-
             command.NewJobSettings?.JobsMax = 0;
             RemovePaths(command);
             RemoveOldKeys(command);
@@ -39,7 +33,7 @@ internal static class CommandPreparer
         }
     }
 
-    /// <summary>Users are promised that a file's absolute path is not stored, and the log is storage too.</summary>
+    /// <summary>A node of 0.34 sends each file's absolute path, which users are promised is not stored.</summary>
     private static void RemovePaths(Command command)
     {
         command.NewJob?.Path = "";
