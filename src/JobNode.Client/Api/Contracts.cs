@@ -374,11 +374,6 @@ internal sealed record MemberStatus(
     bool OnLoopback = false,
     string? AddressProblem = null) : IHasRole;
 
-/// <summary>The response to <c>GET /members</c>.</summary>
-/// <param name="Leader">The leader's cluster address, or null.</param>
-/// <param name="Members">All nodes known to the leader.</param>
-internal sealed record MemberList(string? Leader, IReadOnlyList<MemberStatus> Members);
-
 /// <summary>The response to <c>GET /caller</c>.</summary>
 /// <param name="Name">The caller's token name, or its address if there is no token.</param>
 /// <param name="May">Permitted actions: any of enqueue, cancel, pull and admin.</param>

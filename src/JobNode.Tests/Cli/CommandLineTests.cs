@@ -323,29 +323,35 @@ public sealed class CommandLineTests
         Assert.Equal((0, ""), (run.Code, run.Errors));
     }
 
-    [Fact]
-    public async Task A_flag_works_under_its_old_name()
+    [Theory]
+    [InlineData("serve --workers 2", "--workers")]
+    [InlineData("serve --voters 5", "--voters")]
+    [InlineData("serve --reap-after=24h", "--reap-after")]
+    [InlineData("serve --no-rebuild", "--no-rebuild")]
+    [InlineData("serve --scrub-every 0", "--scrub-every")]
+    [InlineData("lock key --for 1s --place progress", "--place")]
+    [InlineData("lock key --for 1s --checkpoint progress", "--checkpoint")]
+    [InlineData("restore nowhere.backup --data-dir /nowhere/data --advertise a", "--advertise")]
+    [InlineData("members promote 1f2e", "promote")]
+    [InlineData("bench load", "load")]
+    public async Task A_removed_flag_or_command_is_refused(string line, string name)
     {
-        Assert.Equal(2, (await CliRun.OfAsync("serve --workers 2", ("JOBNODE_THREADS", "3"))).Served!.Threads);
-        Assert.Equal(3, (await CliRun.OfAsync("serve", ("JOBNODE_THREADS", "3"), ("JOBNODE_WORKERS", "2"))).Served!.Threads);
-        CliRun run = await CliRun.OfAsync("serve", ("JOBNODE_WORKERS", "0"));
-        Assert.Equal((0, "", 0), (run.Code, run.Errors, run.Served!.Threads));
-        Assert.DoesNotContain("--workers", (await CliRun.OfAsync("serve --help")).Output, StringComparison.Ordinal);
+        CliRun run = await CliRun.OfAsync(line);
+        Assert.Equal((2, null), (run.Code, run.Served));
+        Assert.Contains(name, run.Errors, StringComparison.Ordinal);
     }
 
     [Theory]
-    [InlineData("serve --voters 5", 0, "--voters no longer has an effect: a cluster keeps three")]
-    [InlineData("serve --reap-after=24h", 0, "--replace-after")]
-    [InlineData("serve --no-rebuild", 0, "--no-rebuild no longer")]
-    [InlineData("serve --scrub-every 0", 0, "jobnode check")]
-    [InlineData("restore nowhere.backup --data-dir /nowhere/data --advertise a", 1, "jobnode serve")]
-    [InlineData("members promote 1f2e --json", 0, "automatically")]
-    [InlineData("bench load --in-flight 256 --duration 30s", 2, "make bench")]
-    public async Task Removed_flags_and_commands_warn_and_name_their_replacement(string line, int code, string hint)
+    [InlineData("serve", "JOBNODE_WORKERS", "JOBNODE_THREADS")]
+    [InlineData("lock key --for 1s", "JOBNODE_PLACE", "JOBNODE_PROGRESS_FILE")]
+    [InlineData("lock key --for 1s", "JOBNODE_CHECKPOINT", "JOBNODE_PROGRESS_FILE")]
+    public async Task A_removed_variable_stops_only_the_command_that_read_it(string line, string name, string successor)
     {
-        CliRun run = await CliRun.OfAsync(line, ("JOBNODE_ADVERTISE", "a"));
-        Assert.Equal(code, run.Code);
-        Assert.Contains(hint, run.Errors.Split('\n')[0], StringComparison.Ordinal);
+        CliRun run = await CliRun.OfAsync(line, (name, "0"));
+        Assert.Equal((2, null), (run.Code, run.Served));
+        Assert.Contains($"{name} no longer exists. Rename it to {successor}.", run.Errors, StringComparison.Ordinal);
+        Assert.Equal(0, (await CliRun.OfAsync("version", (name, "0"))).Code);
+        Assert.Equal(0, (await CliRun.OfAsync($"{line} --help", (name, "0"))).Code);
     }
 
     [Fact]

@@ -10,7 +10,4 @@ internal static class ProblemTypes
         .Select(method => (Problem)method.Invoke(null, [.. method.GetParameters()
             .Select(parameter => Convert.ChangeType(0, parameter.ParameterType))])!)
         .Select(problem => $"/problems/{problem.Name}");
-
-    /// <summary>Types that no node returns any more, because the request that caused them now succeeds.</summary>
-    public static IEnumerable<string> Retired => ["/problems/client-ambiguous"];
 }

@@ -51,7 +51,7 @@ public sealed partial class PromiseTests
         (await cluster.Http.PostAsync(cluster.Api(0, "/transfer"), null)).EnsureSuccessStatusCode().Dispose();
         string[] offered = [.. OfCommand(CommandTree.Build((_, _) => Task.FromResult(0)))
             .Concat(typeof(ExitCode).GetFields().Select(code => $"exit code {code.GetRawConstantValue()}"))
-            .Concat(ProblemTypes.Returned.Concat(ProblemTypes.Retired).Select(type => $"problem {type}"))
+            .Concat(ProblemTypes.Returned.Select(type => $"problem {type}"))
             .Concat(RoutesOf(cluster))
             .Concat(LibrarySurface.Members)
             .Concat(Lines.SelectMany(line => line.Json.Properties

@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Text.RegularExpressions;
 using JobNode.Cli;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using static JobNode.Tests.Documents.ReferencePage;
 
 namespace JobNode.Tests.Documents;
@@ -64,10 +63,6 @@ internal static partial class ReferenceCommands
         page.Add("Accepted by every command that connects to a node. They may also precede the command.");
         page.AddTable(["flag", .. FlagHeaders[1..]], client.Options.Where(flag => !flag.Hidden).Select(RowOf));
 
-        page.Add("## Superseded names");
-        page.Add("A renamed flag still works, and so does its variable. The others only print a warning.");
-        page.AddTable(["command", "old name", "successor"], SupersededNames(commands));
-
         page.Add("## Environment variables");
         page.Add("These are read in addition to the variables of the flags.");
         page.AddTable(
@@ -117,15 +112,6 @@ internal static partial class ReferenceCommands
 
     private static IEnumerable<string[]> RowsOf(Command command, IEnumerable<Option> flags) =>
         command.Arguments.Select(RowOf).Concat(flags.Where(flag => !flag.Hidden).Select(RowOf));
-
-    private static IEnumerable<string[]> SupersededNames(Command[] commands) => commands
-        .SelectMany(command => command.Options.OfType<LegacyFlag>().Select(flag => new[]
-        {
-            Code(command.Name),
-            Code(flag.Name),
-            flag.IsRenamed ? $"renamed to {Code(flag.Replacement)}" : Prose(flag.Replacement),
-        }))
-        .Concat(LegacyNames.Verbs.Select(verb => new[] { Code(verb.Verb), Code(verb.Name), Prose(verb.Replacement) }));
 
     private static string[] RowOf(Argument argument) =>
     [

@@ -18,21 +18,11 @@ internal static partial class ReferenceMetrics
     /// <summary>Metrics that a new node does not export yet. They must have no labels.</summary>
     private static readonly string[] WithoutSamples = ["jobnode_job_duration_seconds", "jobnode_snapshot_timestamp_seconds"];
 
-    private static readonly Dictionary<string, string> Successors = new(StringComparer.Ordinal)
-    {
-        ["jobnode_member_entries_behind"] = "jobnode_entries_behind",
-        ["jobnode_scrub_damage_total"] = "jobnode_condition",
-        ["jobnode_verify_differed_total"] = "jobnode_quarantined_nodes",
-        ["jobnode_voters"] = "jobnode_nodes",
-        ["jobnode_voters_heard"] = "jobnode_nodes",
-    };
-
     public static async Task WriteAsync(ReferencePage page, ClusterUnderTest cluster)
     {
         // A node creates its instruments on the first scrape.
         ILookup<string, string> samples = await ScrapeAsync(cluster);
         Instrument[] instruments = FindInstruments();
-        Assert.Empty(Successors.Keys.Concat(Successors.Values).Except(instruments.Select(NameOf)));
 
         string[] Missing() => [.. instruments.Select(NameOf).Except(WithoutSamples).Where(name => !samples.Contains(name))];
         await Wait.UntilAsync(
@@ -104,10 +94,9 @@ internal static partial class ReferenceMetrics
     };
 
     private static string Describe(Instrument instrument) =>
-        Successors.TryGetValue(NameOf(instrument), out string? successor) ? $"**Legacy:** use {Code(successor)}"
-        : instrument.Description is null && instrument.Name.StartsWith("process.", StringComparison.Ordinal)
+        instrument.Description is null && instrument.Name.StartsWith("process.", StringComparison.Ordinal)
             ? "Standard Prometheus process metric"
-        : Prose(instrument.Description);
+            : Prose(instrument.Description);
 
     [GeneratedRegex(@"^(?<name>\w+?)(_sum)?(\{(?<labels>.*)\})? ", RegexOptions.ExplicitCapture | RegexOptions.Multiline)]
     private static partial Regex Samples();

@@ -30,17 +30,14 @@ public sealed class LoggingSetupTests
             StringComparison.Ordinal);
 
     [Fact]
-    public void A_line_of_JSON_has_the_fields_of_all_versions()
+    public void A_line_of_JSON_has_the_documented_fields()
     {
         using JsonDocument line = JsonDocument.Parse(WriteLine(isJson: true, isTerminal: true));
         string Read(string name) => line.RootElement.GetProperty(name).ToString();
         Assert.Matches(@"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$", Read("time"));
-        Assert.Equal(Read("time"), Read("Timestamp"));
-        Assert.Equal(("b is back", "b is back"), (Read("message"), Read("Message")));
-        Assert.Equal(("info", "Information"), (Read("level"), Read("LogLevel")));
-        Assert.Equal(("JobNode.Api.EventLog", "JobNode.Api.EventLog"), (Read("category"), Read("Category")));
-        Assert.Equal(("1", "1"), (Read("eventId"), Read("EventId")));
-        Assert.Equal("b is back", line.RootElement.GetProperty("State").GetProperty("Message").GetString());
+        Assert.Equal(("b is back", "info"), (Read("message"), Read("level")));
+        Assert.Equal(("JobNode.Api.EventLog", "1"), (Read("category"), Read("eventId")));
+        Assert.DoesNotContain(line.RootElement.EnumerateObject(), field => char.IsUpper(field.Name[0]));
     }
 
     [Fact]

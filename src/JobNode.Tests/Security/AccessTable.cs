@@ -21,7 +21,7 @@ internal static class AccessTable
             GET /problems, GET /problems/{name}, GET /ca.pem, POST /join, POST /login
             """),
         (AnyToken, [], ["compute-only", "voter"], """
-            GET /status, GET /members, GET /events, GET /certificates, GET /metrics, GET /caller, POST /logout
+            GET /status, GET /events, GET /certificates, GET /metrics, GET /caller, POST /logout
             GET /jobs, GET /jobs/{id}, GET /jobs/{id}/history, GET /jobs/{id}/proof, GET /results
             GET /batches, GET /batches/{name}, GET /clients, GET /dashboard/estimate
             """),
@@ -32,7 +32,7 @@ internal static class AccessTable
             """),
         (["pull", "admin"], [], ["compute-only", "voter"], "POST /pullCompleted, POST /ack, POST /nack"),
         (["admin"], [], ["voter"], """
-            GET /backup, POST /drain, POST /transfer, DELETE /members/{id}, POST /members/{id}/release, POST /members/{id}/promote
+            GET /backup, POST /drain, POST /transfer, DELETE /members/{id}, POST /members/{id}/release
             GET /config, GET /config/{name}/preview, PUT /config/{name}, DELETE /config/{name}
             GET /tokens, POST /tokens/{name}, DELETE /tokens/{name}, GET /invitations, POST /invitations, DELETE /invitations/{id}
             """),

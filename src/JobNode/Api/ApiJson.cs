@@ -25,7 +25,6 @@ namespace JobNode.Api;
 [JsonSerializable(typeof(RunView))]
 [JsonSerializable(typeof(CallerView))]
 [JsonSerializable(typeof(WorkEstimate))]
-[JsonSerializable(typeof(MemberList))]
 [JsonSerializable(typeof(CancelledJob))]
 [JsonSerializable(typeof(ChangedJobs))]
 [JsonSerializable(typeof(ProblemView))]

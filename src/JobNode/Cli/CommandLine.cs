@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.CommandLine.Invocation;
 using System.ComponentModel;
 using JobNode.Cli.Http;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Platform;
@@ -87,9 +86,14 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         ParseResult parsed = arguments.Result;
         bool runsCommand = parsed.Action == parsed.CommandResult.Command.Action;
         bool hidesNotices = runsCommand && WouldNoticesSpoilOutput(parsed);
-        if (!hidesNotices)
+        if (runsCommand)
         {
-            await WarnOfNamesAsync(parsed);
+            Variables.RejectRemoved(parsed.CommandResult.Command);
+        }
+
+        if (!hidesNotices && Variables.FindUnknown(parsed) is { } unknown)
+        {
+            await WriteMessageAsync(unknown);
         }
 
         // These come first: a flag that took the place of a value or an argument makes the parser blame the real argument.
@@ -146,19 +150,6 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         return printsFile
             && Output == Console.Out
             && files.Stat(StandardStream.Output).IsSameRegularFile(files.Stat(StandardStream.Error));
-    }
-
-    private async Task WarnOfNamesAsync(ParseResult parsed)
-    {
-        foreach (string warning in LegacyNames.FindWarnings(parsed, Variables))
-        {
-            await WriteMessageAsync(warning);
-        }
-
-        if (Variables.FindUnknown(parsed) is { } unknown)
-        {
-            await WriteMessageAsync(unknown);
-        }
     }
 
     private Task WriteMessageAsync(string message) => Error.WriteLineAsync(Terminal.Format(Error, $"jobnode: {message}"));

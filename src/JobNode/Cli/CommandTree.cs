@@ -3,7 +3,6 @@ using System.CommandLine.Help;
 using JobNode.Cli.Chains;
 using JobNode.Cli.Enrollment;
 using JobNode.Cli.Files;
-using JobNode.Cli.Legacy;
 using JobNode.Cli.Locks;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Queues;
@@ -66,7 +65,6 @@ internal static class CommandTree
             root.Add(command);
         }
 
-        LegacyNames.AddTo(root);
         HelpOption help = root.Options.OfType<HelpOption>().Single();
 
         // These are switches on Windows but valid paths on Linux.

@@ -87,7 +87,7 @@ internal sealed class Help(IReadOnlyList<(string Task, Command[] Commands)> grou
     private static string SynopsisOf(Command command)
     {
         List<string> words = [CommandTree.PathOf(command), .. command.Arguments.Select(UsageOf)];
-        if (command.Subcommands.Any(child => !child.Hidden))
+        if (command.Subcommands.Count > 0)
         {
             words.Add(command.Action is null ? "COMMAND" : "[COMMAND]");
         }

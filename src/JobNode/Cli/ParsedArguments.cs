@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.CommandLine.Help;
-using JobNode.Cli.Legacy;
 using JobNode.Settings;
 
 namespace JobNode.Cli;
@@ -78,16 +77,10 @@ internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, 
             }
 
             string name = Variables.NameOf(option);
-            (string? value, string? variable) = LegacyNames.FindValue(option, parsed, variables) ?? (variables.Find(name), name);
-            if (value is null)
+            if (variables.Find(name) is { } value)
             {
-                continue;
-            }
-
-            flags.Add($"{option.Name}={value}");
-            if (variable is not null)
-            {
-                used.Add((variable, value));
+                flags.Add($"{option.Name}={value}");
+                used.Add((name, value));
             }
         }
 

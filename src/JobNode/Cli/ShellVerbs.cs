@@ -102,7 +102,7 @@ internal static class ShellVerbs
             command.Parse("--help").Invoke(new() { Output = help });
             string text = help.ToString().Replace("\\", "\\e").Replace("-", "\\-").Replace("\n.", "\n\\&.");
             page.Append($".SH {CommandTree.PathOf(command)}\n.nf\n{text}\n");
-            foreach (Command subcommand in command.Subcommands.Where(subcommand => !subcommand.Hidden))
+            foreach (Command subcommand in command.Subcommands)
             {
                 Append(subcommand);
             }

@@ -38,7 +38,7 @@ internal static class Suggestions
 
     public static string ForCommand(string word, Command parent)
     {
-        string[] names = [.. parent.Subcommands.Where(command => !command.Hidden).Select(command => command.Name)];
+        string[] names = [.. parent.Subcommands.Select(command => command.Name)];
         string? synonyms = parent is RootCommand ? FindSynonyms(word) : null;
         string[] meant = synonyms?.Split(',') ?? FindSimilar(word, names);
         return Ask([.. meant.Select(name => $"'{CommandTree.PathOf(parent)} {name}'")]);

@@ -1,7 +1,7 @@
 using System.Collections;
 using System.CommandLine;
 using System.Text.RegularExpressions;
-using JobNode.Cli.Legacy;
+using JobNode.Cli.Output;
 using JobNode.Client.Http;
 using JobNode.Client.Settings;
 using JobNode.Settings;
@@ -19,7 +19,14 @@ internal sealed partial class Variables
     private static readonly string[] NonFlagVariables =
     [
         "JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", "JOBNODE_TEST_LOAD_AVX512", "JOBNODE_TEST_SMALL_LOG",
-        .. LegacyNames.BenchLoadVariables,
+    ];
+
+    /// <summary>Ignoring these would start computing on a voter, or abandon a lock's progress.</summary>
+    private static readonly (string Verb, string Name, string Successor)[] Removed =
+    [
+        ("serve", "JOBNODE_WORKERS", "JOBNODE_THREADS"),
+        ("lock", "JOBNODE_CHECKPOINT", "JOBNODE_PROGRESS_FILE"),
+        ("lock", "JOBNODE_PLACE", "JOBNODE_PROGRESS_FILE"),
     ];
 
     private readonly Dictionary<string, string> _values = new(StringComparer.OrdinalIgnoreCase);
@@ -55,6 +62,18 @@ internal sealed partial class Variables
 
     /// <summary>Whether the variable is set, even if it is empty.</summary>
     public bool IsSet(string name) => _values.ContainsKey(name);
+
+    /// <exception cref="CliException">A variable is set that this command used to read.</exception>
+    public void RejectRemoved(Command command)
+    {
+        foreach ((string verb, string name, string successor) in Removed)
+        {
+            if (command.Name == verb && Find(name) is not null)
+            {
+                throw new CliException(ExitCode.Usage, $"the variable {name} no longer exists. Rename it to {successor}.");
+            }
+        }
+    }
 
     /// <summary>Returns a warning about variables that no command reads, or null if there are none.</summary>
     public string? FindUnknown(ParseResult parsed)

@@ -312,21 +312,28 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task Legacy_endpoints_still_work()
+    public async Task A_cancellation_a_short_wait_a_problem_type_and_the_event_stream_have_their_documented_forms()
     {
         string id = await node.EnqueueAsync("old");
         using HttpResponseMessage cancelled = await node.Http.DeleteAsync($"/jobs/{id}");
         Assert.Contains($"{{\"id\":\"{id}\",\"state\":\"cancelled\"", await cancelled.Content.ReadAsStringAsync());
         Assert.Equal("pending", (await node.ReadAsync(await node.EnqueueAsync("wait"), "?wait=0.01s")).State);
-        MemberList members = (await node.Http.GetAsync("/members")).Read(ApiJson.Default.MemberList);
-        Assert.Equal(members.Leader, Assert.Single(members.Members).Address);
-        Assert.Contains("GET /status", await (await node.Http.PostAsync("/members/1/promote", null)).Content.ReadAsStringAsync());
         Assert.Contains("no-quorum", await node.Http.GetStringAsync("/problems/no-quorum"));
         using var eventSource = new HttpClient { DefaultRequestHeaders = { { "Accept", "text/event-stream" } } };
         await using Stream events = await eventSource.GetStreamAsync($"{node.Url}/events");
         using var reader = new StreamReader(events);
         Assert.Equal("event: status", await reader.ReadLineAsync());
         Assert.StartsWith("data: {\"node\":", await reader.ReadLineAsync());
+    }
+
+    [Theory]
+    [InlineData("GET", "/members")]
+    [InlineData("POST", "/members/1/promote")]
+    [InlineData("GET", "/old-runs")]
+    public async Task A_removed_route_is_refused(string method, string path)
+    {
+        using var request = new HttpRequestMessage(new HttpMethod(method), path);
+        await OneNode.AssertProblemAsync(await node.Http.SendAsync(request), 404, "path-unknown", "");
     }
 
     [Fact]

@@ -81,14 +81,9 @@ public sealed class LockVerbTests : IDisposable
     }
 
     [Theory]
-    [InlineData("--progress-file FILE", null, "")]
-    [InlineData("", "JOBNODE_PROGRESS_FILE", "")]
-    [InlineData("--checkpoint FILE", null, "jobnode: --checkpoint is deprecated: use --progress-file.\n")]
-    [InlineData("", "JOBNODE_CHECKPOINT", "jobnode: JOBNODE_CHECKPOINT is deprecated: use JOBNODE_PROGRESS_FILE.\n")]
-    [InlineData("--place FILE", null, "jobnode: --place is deprecated: use --progress-file.\n")]
-    [InlineData("--progress-file FILE --place other", null, "jobnode: --place is deprecated: use --progress-file.\n")]
-    [InlineData("", "JOBNODE_PLACE", "jobnode: JOBNODE_PLACE is deprecated: use JOBNODE_PROGRESS_FILE.\n")]
-    public async Task The_progress_flag_works_under_its_old_names_with_a_warning(string flags, string? variable, string warning)
+    [InlineData("--progress-file FILE", null)]
+    [InlineData("", "JOBNODE_PROGRESS_FILE")]
+    public async Task The_progress_file_is_named_by_a_flag_or_a_variable(string flags, string? variable)
     {
         // The error about the corrupt progress shows which file was read.
         await File.WriteAllTextAsync(Progress, "corrupt");
@@ -97,19 +92,8 @@ public sealed class LockVerbTests : IDisposable
             $"lock {_directory}/key.txt --for 1s {flags.Replace("FILE", Progress, StringComparison.Ordinal)}",
             variable is null ? [] : [(variable, Progress)]);
         Assert.Equal(1, run.Code);
-        Assert.StartsWith($"{warning}jobnode: {Progress} is corrupt", run.Errors, StringComparison.Ordinal);
+        Assert.StartsWith($"jobnode: {Progress} is corrupt", run.Errors, StringComparison.Ordinal);
         Assert.Equal(variable is not null, run.Errors.Contains($"The variable {variable}", StringComparison.Ordinal));
-    }
-
-    [Theory]
-    [InlineData("--place")]
-    [InlineData("--place", "")]
-    public async Task The_old_progress_flag_still_requires_a_path(params string[] flag)
-    {
-        await File.WriteAllTextAsync($"{_directory}/key.txt", Secret);
-        CliRun run = await CliRun.OfAsync(["lock", $"{_directory}/key.txt", "--for", "1s", .. flag]);
-        Assert.Equal((2, ""), (run.Code, run.Output));
-        Assert.Contains("--place needs a value.", run.Errors, StringComparison.Ordinal);
     }
 
     [Theory]

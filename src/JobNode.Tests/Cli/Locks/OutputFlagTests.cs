@@ -324,7 +324,7 @@ public sealed class OutputFlagTests : IDisposable
     {
         string calls = await RunBinaryAsync("""
             export JOBNODE_UNKNOWN=1
-            strace -f -y -o calls -e trace=fsync,/unlink "$jobnode" lock key --for 1s --place progress >out 2>&1
+            strace -f -y -o calls -e trace=fsync,/unlink "$jobnode" lock key --for 1s --progress-file progress >out 2>&1
             "$jobnode" unlock lock >opened 2>&1
             cmp key opened
             "$jobnode" unlock key >error 2>&1 || grep -q 'not a lock' error

@@ -80,7 +80,7 @@ public sealed class ListenDefaultTests
     }
 
     [Theory]
-    [InlineData("--peers a b:5001 --data-dir /nowhere/b --compute-only --zone=--threads --workers 3")]
+    [InlineData("--peers a b:5001 --data-dir /nowhere/b --compute-only --zone=--threads --threads 3")]
     [InlineData(
         "--peers a,b --data-dir /nowhere/b --compute-only=yes --zone=--threads --threads 3 --cluster-listen 0.0.0.0:5001")]
     public async Task The_advised_command_starts_the_same_node_with_an_open_api(string line)

@@ -7,36 +7,16 @@ using JobNode.Security;
 namespace JobNode.Api.Legacy;
 
 /// <summary>Endpoints that legacy clients still call. New clients should use those in docs/http.md.</summary>
-internal static partial class LegacyEndpoints
+internal static class LegacyEndpoints
 {
     public const string EventStream = "text/event-stream";
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
-    private static int _hasWarned;
 
     public static void MapLegacy(this IEndpointRouteBuilder routes)
     {
-        routes.MapGet("/members", ListMembersAsync).Allow(Audience.Client).ExcludeFromDescription();
-        routes.MapPost("/members/{id}/promote", Promote).RequireScope("admin").ExcludeFromDescription();
         routes.MapGet("/problems", GetProblemDocs).Allow(Audience.Public).ExcludeFromDescription();
         routes.MapGet("/problems/{name}", GetProblemDocs).Allow(Audience.Public).ExcludeFromDescription();
-    }
-
-    private static async Task<JsonResponse> ListMembersAsync(HttpContext http, StatusView view)
-    {
-        IReadOnlyList<MemberStatus> nodes = (await view.DescribeAllAsync(http.RequestAborted)).Nodes;
-        return new JsonResponse(new MemberList(nodes.FirstOrDefault(node => node.IsLeader)?.Address, nodes));
-    }
-
-    private static JsonResponse Promote(string id, ILogger<StatusView> logger)
-    {
-        if (Interlocked.Exchange(ref _hasWarned, 1) == 0)
-        {
-            LogPromotion(logger);
-        }
-
-        return new JsonResponse(
-            new Done($"Nothing to do for {id}: the cluster chooses its voters itself, and GET /status lists them."));
     }
 
     /// <summary>Whether the client asks <c>GET /events</c> for the legacy stream, as an EventSource does.</summary>
@@ -79,8 +59,4 @@ internal static partial class LegacyEndpoints
 
         return Results.Text(text[text.IndexOf("## Errors", StringComparison.Ordinal)..]);
     }
-
-    [LoggerMessage(1, LogLevel.Warning, "A client still calls POST /members/ID/promote, which no longer has any effect: remove "
-        + "the call. GET /status lists the voters.", EventName = "LogPromotion")]
-    private static partial void LogPromotion(ILogger logger);
 }

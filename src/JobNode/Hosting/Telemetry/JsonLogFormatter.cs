@@ -6,10 +6,7 @@ using Microsoft.Extensions.Logging.Console;
 
 namespace JobNode.Hosting.Telemetry;
 
-/// <summary>
-/// Writes each event as one line of JSON, with both the fields of .NET's JSON formatter and the lowercase fields of version 0.1.
-/// Log pipelines may depend on either set.
-/// </summary>
+/// <summary>Writes each event as one line of JSON.</summary>
 /// <param name="directory">Supplies the node ID.</param>
 internal sealed class JsonLogFormatter(DataDirectory? directory = null) : ConsoleFormatter(FormatterName)
 {
@@ -47,7 +44,6 @@ internal sealed class JsonLogFormatter(DataDirectory? directory = null) : Consol
             if (logEntry.Exception is { } exception)
             {
                 json.WriteString("exception", exception.ToString());
-                json.WriteString("Exception", exception.ToString());
             }
 
             if (directory is not null)
@@ -55,15 +51,6 @@ internal sealed class JsonLogFormatter(DataDirectory? directory = null) : Consol
                 json.WriteString("node", directory.NodeId);
             }
 
-            json.WriteString("Timestamp", time);
-            json.WriteNumber("EventId", logEntry.EventId.Id);
-            json.WriteString("LogLevel", logEntry.LogLevel.ToString());
-            json.WriteString("Category", logEntry.Category);
-            json.WriteString("Message", message);
-            json.WriteStartObject("State");
-            json.WriteString("Message", logEntry.State?.ToString());
-            WriteValues(json, values);
-            json.WriteEndObject();
             json.WriteEndObject();
         }
 

@@ -52,7 +52,6 @@ internal static class LogCategories
         [typeof(ProblemException)] = "JobNode.Api.ProblemException",
         [typeof(Replicator)] = "JobNode.Cluster.Replicator",
         [typeof(SchedulerService)] = "JobNode.Work.WorkDesk",
-        [typeof(StatusView)] = "JobNode.Api.StatusView",
         [typeof(VoterReconciler)] = "JobNode.Cluster.MemberKeeper",
         [typeof(VoterStorage)] = "JobNode.Cluster.MemberKeeper",
         [typeof(Watchdog)] = "JobNode.Cluster.Watchdog",

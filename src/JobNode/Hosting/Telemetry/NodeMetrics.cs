@@ -8,7 +8,6 @@ using JobNode.Api.Status;
 using JobNode.Client.Api;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
-using JobNode.Hosting.Telemetry.Legacy;
 using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -48,7 +47,6 @@ internal sealed class NodeMetrics : IDisposable
         Certificates certificates,
         IServiceProvider node)
     {
-        LegacyMetrics.AddTo(_meter, view, node.GetRequiredService<ReplicatedJobs>());
         RequestMetrics.AddTo(_meter);
         AddQueue(view, node.GetRequiredService<ReplicatedJobs>(), node.GetRequiredService<TimeProvider>());
         AddNodes(view);
