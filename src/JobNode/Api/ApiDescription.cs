@@ -1,4 +1,3 @@
-using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Runtime;

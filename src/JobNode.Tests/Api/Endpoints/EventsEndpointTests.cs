@@ -1,7 +1,6 @@
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
-using JobNode.Api.Legacy;
 using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
@@ -114,7 +113,7 @@ public sealed class EventsEndpointTests
         HttpRequest request = new DefaultHttpContext().Request;
         request.Headers.Accept = accept;
 
-        Assert.Equal(isStream, LegacyEndpoints.WantsStatusStream(request));
+        Assert.Equal(isStream, StatusStream.IsRequested(request));
     }
 
     private static long MinutesAgo(int minutes) => (DateTimeOffset.UtcNow.ToUnixTimeSeconds() / 60) - minutes;

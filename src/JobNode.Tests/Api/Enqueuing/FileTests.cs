@@ -192,9 +192,6 @@ public sealed class FileTests(OneNode node) : IClassFixture<OneNode>
         await SendRunAsync("two", "b", "c", "d");
         ResultPage changed = await ListAsync($"batch=pages&cursor={first.NextCursor}");
         Assert.Equal((false, true), (changed.Complete, changed.Changed));
-
-        // Clients up to 0.17 ignore both fields, but fail if there is a sender.
-        Assert.Single(changed.Senders!);
         Assert.True((await ListAsync("batch=pages")).Complete);
 
         async Task SendRunAsync(string run, params string[] files)

@@ -1,5 +1,4 @@
 using System.Globalization;
-using JobNode.Api.Legacy;
 using JobNode.Api.Memory;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
@@ -80,7 +79,7 @@ internal static class BatchResults
                 keys.Aggregate(default(ListCounts), (sum, key) => sum + tables.Lists.Count(key, selection.Client)),
                 leases.Of(tables, batchKey, selection.Client),
                 Quarantines: next is null ? [.. tables.Quarantines.All] : [],
-                IsMixed: next is null && isWholeBatch && OldReaders.IsMixed(tables, batchKey, selection.Client));
+                IsMixed: next is null && isWholeBatch && MixedRuns.Exist(tables, batchKey, selection.Client));
         });
         bool isBatchUnknown = keys.Length > 0 && page.JobsByPart.Length == 0 && page.Senders.Length == 0;
         if (isBatchUnknown)
@@ -125,8 +124,7 @@ internal static class BatchResults
         bool hasChanged = results != page.JobsByPart.Sum();
         if (hasChanged)
         {
-            return new JsonResponse(
-                response with { Complete = false, Changed = true, Senders = [OldReaders.PlaceholderSender(selection.Client)] });
+            return new JsonResponse(response with { Complete = false, Changed = true });
         }
 
         return new JsonResponse(response with { Complete = true });

@@ -1,6 +1,5 @@
 using JobNode.Api.Changes;
 using JobNode.Api.Config;
-using JobNode.Api.Legacy;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
@@ -40,7 +39,7 @@ internal static class ClusterEndpoints
             .WithSummary("Get the status of this node, the cluster and the queue")
             .Produces<ClusterStatus>();
         MapHealthChecks(routes);
-        routes.MapLegacy();
+        routes.MapProblemDocs();
         routes.MapPost("/drain", Drain).RequireScope("admin")
             .WithName("Drain")
             .WithSummary("Stop this node gracefully")

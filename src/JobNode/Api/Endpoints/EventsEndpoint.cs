@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using JobNode.Api.Legacy;
 using JobNode.Api.Memory;
 using JobNode.Api.Status;
 using JobNode.Protocol;
@@ -61,9 +60,9 @@ internal static class EventsEndpoint
         TimeProvider time,
         IHostApplicationLifetime lifetime)
     {
-        if (LegacyEndpoints.WantsStatusStream(http.Request))
+        if (StatusStream.IsRequested(http.Request))
         {
-            await LegacyEndpoints.StreamStatusAsync(http, view, lifetime);
+            await StatusStream.WriteAsync(http, view, lifetime);
             return Results.Empty;
         }
 

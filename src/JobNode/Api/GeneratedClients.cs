@@ -1,4 +1,3 @@
-// Needed for programs whose client was first generated from the /openapi.json of versions up to 0.14.
 using JobNode.Api.Config;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Status;
@@ -6,7 +5,7 @@ using JobNode.Client.Api;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 
-namespace JobNode.Api.Legacy;
+namespace JobNode.Api;
 
 /// <summary>Keeps the type names and the argument order of generated clients, so that such programs still compile.</summary>
 internal static class GeneratedClients
