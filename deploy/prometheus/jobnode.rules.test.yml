@@ -19,10 +19,8 @@ tests:
       - {series: 'jobnode_health{job="Finding", instance="a", state="well"}', values: "1x20 0x60"}
       # Each voter is down for three minutes.
       - {series: 'jobnode_health{job="RollingRestart", instance="a", state="urgent"}', values: "0x27 1x2 0 1x2 0 1x2 0x40"}
-      # All voters are alive, but one stores nothing.
-      - {series: 'jobnode_health{job="ClosedPort", instance="a", state="urgent"}', values: "0x20 1x60"}
-      - {series: 'jobnode_is_leader{job="ClosedPort", instance="a"}', values: "1x80"}
-      - {series: 'jobnode_nodes{job="ClosedPort", instance="a", role="voter", alive="true"}', values: "3x80"}
+      - {series: 'jobnode_health{job="OneLossFromStopping", instance="a", state="urgent"}', values: "0x20 1x60"}
+      - {series: 'jobnode_health{job="OneLossFromStopping", instance="b", state="urgent"}', values: "0x20 1x60"}
       - {series: 'jobnode_condition{job="QuorumLost", instance="a", condition="quorum_lost"}', values: "0x20 1x60"}
       - {series: 'jobnode_condition{job="QuorumLost", instance="b", condition="quorum_lost"}', values: "0x20 1x60"}
       - {series: 'jobnode_condition{job="NoLeader", instance="a", condition="no_quorum"}', values: "0x20 1x60"}
@@ -31,20 +29,6 @@ tests:
       - {series: 'jobnode_has_leader{job="CannotCommit", instance="a"}', values: "1x80"}
       - {series: 'jobnode_commit_stall_seconds{job="CannotCommit", instance="a"}', values: "0x20 60+60x60"}
       - {series: 'jobnode_disk_stall_seconds{job="DiskHangs", instance="a"}', values: "0x20 60+60x60"}
-      - {series: 'jobnode_is_leader{job="OneLossFromStopping", instance="a"}', values: "1x80"}
-      - {series: 'jobnode_is_leader{job="OneLossFromStopping", instance="b"}', values: "0x80"}
-      - {series: 'jobnode_nodes{job="OneLossFromStopping", instance="a", role="voter", alive="true"}', values: "3x20 2x60"}
-      - {series: 'jobnode_nodes{job="OneLossFromStopping", instance="a", role="voter", alive="false"}', values: "0x20 1x60"}
-      - {series: 'jobnode_nodes{job="OneLossFromStopping", instance="b", role="voter", alive="true"}', values: "3x80"}
-      # With five voters, only the second failure triggers the alert.
-      - {series: 'jobnode_is_leader{job="OneOfFiveLost", instance="a"}', values: "1x80"}
-      - {series: 'jobnode_nodes{job="OneOfFiveLost", instance="a", role="voter", alive="true"}', values: "5x20 4x60"}
-      - {series: 'jobnode_nodes{job="OneOfFiveLost", instance="a", role="voter", alive="false"}', values: "_x20 1x60"}
-      - {series: 'jobnode_is_leader{job="TwoOfFiveLost", instance="a"}', values: "1x80"}
-      - {series: 'jobnode_nodes{job="TwoOfFiveLost", instance="a", role="voter", alive="true"}', values: "5x20 3x60"}
-      - {series: 'jobnode_nodes{job="TwoOfFiveLost", instance="a", role="voter", alive="false"}', values: "_x20 2x60"}
-      - {series: 'jobnode_is_leader{job="Single", instance="a"}', values: "1x80"}
-      - {series: 'jobnode_nodes{job="Single", instance="a", role="voter", alive="true"}', values: "1x80"}
       - {series: 'jobnode_is_leader{job="LeaderChanges", instance="a"}', values: "1x20 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1"}
       - {series: 'jobnode_is_leader{job="VoterBehind", instance="a"}', values: "1x80"}
       - {series: 'jobnode_entries_behind{job="VoterBehind", instance="a", node="b"}', values: "5x20 20000x60"}
@@ -81,14 +65,12 @@ tests:
           - {labels: '{alertname="JobnodeAllNodesDown", job="jobnode-AllGone"}', value: 1}
           - {labels: '{alertname="JobnodeUnavailable", job="Unavailable"}', value: 1}
           - {labels: '{alertname="JobnodeNeedsAttention", job="Finding"}', value: 1}
-          - {labels: '{alertname="JobnodeNeedsAttention", job="ClosedPort"}', value: 1}
-          - {labels: '{alertname="JobnodeOneLossFromStopping", job="ClosedPort"}', value: 1}
+          - {labels: '{alertname="JobnodeNeedsAttention", job="OneLossFromStopping"}', value: 1}
+          - {labels: '{alertname="JobnodeOneLossFromStopping", job="OneLossFromStopping"}', value: 1}
           - {labels: '{alertname="JobnodeQuorumLost", job="QuorumLost"}', value: 1}
           - {labels: '{alertname="JobnodeNoLeader", job="NoLeader"}', value: 1}
           - {labels: '{alertname="JobnodeCannotCommit", job="CannotCommit"}', value: 1}
           - {labels: '{alertname="JobnodeDiskHangs", job="DiskHangs"}', value: 1}
-          - {labels: '{alertname="JobnodeOneLossFromStopping", job="OneLossFromStopping"}', value: 1}
-          - {labels: '{alertname="JobnodeOneLossFromStopping", job="TwoOfFiveLost"}', value: 1}
           - {labels: '{alertname="JobnodeLeaderChanges", job="LeaderChanges"}', value: 1}
           - {labels: '{alertname="JobnodeVoterBehind", job="VoterBehind"}', value: 1}
           - {labels: '{alertname="JobnodeDiskLow", job="DiskLow"}', value: 1}

@@ -79,14 +79,9 @@ groups:
             This voter cannot persist its log, so the cluster tolerates one failure fewer. Check the disk (dmesg), or replace
             the machine.
 
-      # The verdict also counts voters that run, but store nothing. Versions up to 0.25 export none, so the second half checks
-      # whether exactly a quorum is alive. There, only the leader's view counts, because a partitioned node's view is stale.
+      # The verdict also counts voters that run, but store nothing.
       - alert: JobnodeOneLossFromStopping
-        expr: >-
-          count by (job) (jobnode_health{state="urgent"} == 1
-          or 1 < jobnode_nodes{role="voter", alive="true"}
-          <= on (job, instance) sum by (job, instance) (jobnode_nodes{role="voter"}) / 2 + 1
-          and on (job, instance) jobnode_is_leader == 1)
+        expr: count by (job) (jobnode_health{state="urgent"} == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
