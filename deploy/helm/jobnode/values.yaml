@@ -1,6 +1,6 @@
 image:
   repository: jobnode
-  # Defaults to the chart's appVersion. An older image may not work.
+  # Defaults to the chart's appVersion. An image before 0.34 is not supported.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []

@@ -7,7 +7,6 @@ annotations:
 {{- end }}
 {{- $name := include "jobnode.fullname" . }}
 {{- $tokens := lookup "v1" "Secret" .Release.Namespace $name }}
-{{- $trusted := "" }}
 
 {{- if not (or .Values.existingSecret .Values.tls.existingSecret .Values.tls.issuerRef) }}
 {{- $names := include "jobnode.certificateNames" . | fromYaml }}
@@ -16,12 +15,9 @@ annotations:
 {{- $current := lookup "v1" "Secret" .Release.Namespace (printf "%s-tls" $name) }}
 {{- $hasNames := eq (dig "metadata" "annotations" "checksum/names" "" $current) $checksum }}
 
-{{- /* Up to version 0.14, the certificate was stored with the tokens, and its CA's key was discarded. */}}
+{{- /* Chart 0.14 stored the certificate with the tokens. Its running pods would distrust one from a new CA. */}}
 {{- if and (not $stored) (not $current) (dig "data" "tls.crt" "" $tokens) }}
-{{- $current = $tokens }}
-{{- $der := regexReplaceAll "-----[A-Z ]+-----|\\s" (index $tokens.data "tls.crt" | b64dec) "" | b64dec }}
-{{- $hasNames = true }}
-{{- range .Values.extraHostNames }}{{ $hasNames = and $hasNames (contains . $der) }}{{ end }}
+{{- fail (print "The Secret " $name " has the certificate of chart 0.14. Nothing was changed. Deploy the chart of 0.34 first.") }}
 {{- end }}
 
 {{- $ca := dict }}
@@ -31,7 +27,7 @@ annotations:
 {{- else }}
 {{- $ca = genCA (printf "jobnode CA %s" (randAlphaNum 8)) 3650 }}
 {{- end }}
-{{- $trusted = $ca.Cert }}
+{{- $trusted := $ca.Cert }}
 {{- if and $current (not $stored) }}
 {{- /* Nodes and clients must trust a new CA before it signs anything, so the current certificate stays for now. */}}
 {{- if not $hasNames }}
@@ -89,8 +85,4 @@ data:
   admin-token: {{ b64enc $admin }}
   client-token: {{ b64enc $client }}
   metrics-token: {{ b64enc $metrics }}
-  {{- with $trusted }}
-  # For scripts written for version 0.14, which read it here.
-  ca.crt: {{ b64enc . }}
-  {{- end }}
 {{- end }}

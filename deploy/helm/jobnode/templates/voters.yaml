@@ -3,15 +3,15 @@
 {{- $ns := .Release.Namespace }}
 {{- $size := .Values.voters.storage.size }}
 {{- with lookup "apps/v1" "StatefulSet" $ns $name }}
-{{- /* A tag that is a version tells more than the chart's label. Images up to 0.16 can still join any older cluster. */}}
+{{- /* A tag that is a version tells more than the chart's label. */}}
 {{- $image := (first .spec.template.spec.containers).image }}
 {{- $label := dig "metadata" "labels" "app.kubernetes.io/version" "" . }}
 {{- $running := regexFind ":v?\\d+\\.\\d+\\.\\d+" $image | trimAll ":v" | default $label }}
-{{- $canJoin := or (not (regexMatch "^0\\.(\\d|1[0-3])\\." $running)) (regexMatch "^v?0\\.1[0-6]\\." $.Values.image.tag) }}
-{{- if and .spec.replicas (not $canJoin) (not $.Values.maintenance.enabled) }}
-{{- fail (print "The voters run jobnode " $running ", which a rolling update cannot replace. Nothing was changed. Stop all nodes "
-  "and start them with this version, or upgrade the cluster to 0.16 first. To stop and start them:\n"
-  "1. Repeat this upgrade with --set maintenance.enabled=true\n"
+{{- $isOutdated := regexMatch "^0\\.([12]?\\d|3[0-3])\\." $running }}
+{{- if and .spec.replicas $isOutdated (not $.Values.maintenance.enabled) }}
+{{- fail (print "The voters run jobnode " $running ", too old for a rolling update. Nothing was changed. Stop all nodes "
+  "and start them with this version, or upgrade the cluster to 0.34 first. To stop and start them:\n"
+  "1. Repeat this upgrade with --set maintenance.enabled=true,image.tag=\n"
   (printf "2. kubectl -n %s wait pod -l app.kubernetes.io/instance=%s --for=delete --timeout=2m\n" $ns $.Release.Name)
   "3. Repeat this upgrade with --set maintenance.enabled=false") }}
 {{- end }}
