@@ -19,7 +19,7 @@ earlier=${FROM_BINARY:-}
 if [ -n "$earlier" ]; then
     [[ -f $earlier && -x $earlier ]] || fail "FROM_BINARY is '$earlier', which is not an executable file."
 elif [ -z "$from" ]; then
-    fail "specify a commit of version 0.14 or later to upgrade from, for example: make upgrade FROM=7c7a8931"
+    fail "specify a commit of version 0.34 or later to upgrade from, for example: make upgrade FROM=111a65a6"
 elif commit=$(git rev-parse --quiet --verify --end-of-options "$from^{commit}" 2>/dev/null); then
     earlier=$PWD/artifacts/earlier/$commit/jobnode
 else

@@ -25,11 +25,9 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
         string plan = options.UpgradeFrom is null ? $"{options.Duration}" : $"upgrade from {options.UpgradeFrom}";
         report.Log($"seed {options.Seed}, {options.Nodes} nodes, {plan}; results in {report.OutputDir}");
         var cluster = new Cluster(options, report);
-
-        // A leader of version 0.9 or earlier advances log time to its wall clock, which shortens all leases.
-        History history = options.UpgradeFrom is null ? new(report) : new(report) { LeaseSlack = 1 };
+        var history = new History(report);
         await cluster.StartAsync();
-        var load = new LoadGenerator(cluster, history, report, options.Seed) { SendsRuns = options.UpgradeFrom is null };
+        var load = new LoadGenerator(cluster, history, report, options.Seed);
         var quiet = new List<(double From, double To)>();
         bool isHealthy = await TryRecoverAsync(cluster);
         load.Start();

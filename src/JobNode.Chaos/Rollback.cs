@@ -12,12 +12,6 @@ internal sealed class Rollback(ChaosOptions options, UpgradeData data)
     /// <summary>Long enough for a backup. The results must be delivered before the run ends.</summary>
     private const int RetryDelaySeconds = 15;
 
-    /// <summary>The first version that can send a folder as a run.</summary>
-    private static readonly Version FirstWithRuns = new(0, 18);
-
-    /// <summary>The first version that can restore every backup of this load.</summary>
-    private static readonly Version FirstToRestore = new(0, 24);
-
     private static readonly TimeSpan RecoveryTimeout = TimeSpan.FromSeconds(90);
 
     /// <summary>The whole cluster may be down for this long, so it is well below the clients' retry timeout.</summary>
@@ -28,14 +22,11 @@ internal sealed class Rollback(ChaosOptions options, UpgradeData data)
 
     private FolderClient? _folder;
 
-    /// <summary>Sends a folder, as a run if all nodes can, and has each of these voters write a snapshot that holds it.</summary>
+    /// <summary>Sends a folder as a run, and has each of these voters write a snapshot that holds it.</summary>
     public async Task PrepareAsync(FaultContext context, IEnumerable<Host> voters)
     {
-        NodeStatus?[] statuses = await Task.WhenAll(context.Hosts.Select(host => host.GetStatusAsync()));
-        bool asRun = statuses.OfType<NodeStatus>().All(status => status.Release >= FirstWithRuns);
         _folder = context.Load.NewFolderClient();
-        await _folder.SendFolderAsync(asRun);
-        context.Report.Log($"  a folder was sent {(asRun ? "as" : "without")} a run");
+        await _folder.SendFolderAsync(asRun: true);
         await data.SaveSnapshotsAsync(context, voters);
     }
 
@@ -95,12 +86,6 @@ internal sealed class Rollback(ChaosOptions options, UpgradeData data)
     public async Task RestoreBackupAsync(FaultContext context)
     {
         string earlier = options.UpgradeFrom!;
-        if (Version.Parse(Posix.Run(earlier, "--version").Split('+', '-')[0].Trim().Split(' ')[^1]) < FirstToRestore)
-        {
-            context.Report.Log("  the earlier version lacks features that the load has chosen to use");
-            return;
-        }
-
         Host leader = await context.GetLeaderAsync();
         Consumer consumer = context.Load.NewClient([leader]).Consumer;
         string[] failed = [];

@@ -4,7 +4,7 @@ namespace JobNode.Chaos;
 
 /// <summary>
 /// The rounds of <c>make upgrade</c>: a rolling upgrade in which, at every mixed-version stage, a node of each version takes a
-/// turn as leader. It is rolled back before and after the last voter, and by a backup. The earlier binary must be 0.14 or
+/// turn as leader. It is rolled back before and after the last voter, and by a backup. The earlier binary must be 0.34 or
 /// later.
 /// </summary>
 internal static class Upgrade
@@ -126,7 +126,6 @@ internal static class Upgrade
 
     private static async Task AwaitRequestsAsync(FaultContext context)
     {
-        context.Load.SendsRuns = true;
         IEnumerable<string> missing = RequiredRequests.Where(request => context.Report.CountOf($"{request} done") == 0);
         if (!await Poll.UntilAsync(StepTimeout, () => Task.FromResult(!missing.Any())))
         {

@@ -7,7 +7,7 @@ namespace JobNode.Chaos.Checking;
 internal sealed class HistoryChecker
 {
     /// <summary>Allowance for rounding, in seconds. Otherwise a lease lasts at least its duration.</summary>
-    public const double DefaultSlack = 0.02;
+    private const double Slack = 0.02;
 
     /// <summary>
     /// An interrupted connection between nodes may deliver a duplicate of a request this many seconds late, which renews its
@@ -55,8 +55,7 @@ internal sealed class HistoryChecker
     /// <summary>
     /// Finds results that two consumers held at once, or that were redelivered after an acknowledgment or during a delay.
     /// </summary>
-    /// <param name="slack">How many seconds early a lease may expire.</param>
-    public IEnumerable<string> FindDuplicates(double slack = DefaultSlack)
+    public IEnumerable<string> FindDuplicates()
     {
         foreach (JobTimeline job in _jobs.Values)
         {
@@ -69,8 +68,8 @@ internal sealed class HistoryChecker
                 foreach (Delivery second in deliveries.Skip(i + 1).TakeWhile(next => next.From <= end))
                 {
                     if (first.Op.Key != second.Op.Key
-                        && !CouldFollow(job, first, second, slack)
-                        && !CouldFollow(job, second, first, slack))
+                        && !CouldFollow(job, first, second)
+                        && !CouldFollow(job, second, first))
                     {
                         yield return $"two consumers held the result of {job.Id}: {first.Op} and {second.Op}";
                         i = deliveries.Length;
@@ -245,10 +244,10 @@ internal sealed class HistoryChecker
         .SelectMany(job => job.FreeIntervals(_leases));
 
     /// <summary>Whether the second request can have received the result after the first one.</summary>
-    private static bool CouldFollow(JobTimeline job, Delivery first, Delivery second, double slack) =>
+    private static bool CouldFollow(JobTimeline job, Delivery first, Delivery second) =>
         double.IsFinite(first.Op.Lease)
         && first.From < second.Op.End
-        && (second.Op.Kind == OpKind.Acknowledge || second.Op.End >= job.HiddenUntil(first.Op) - slack);
+        && (second.Op.Kind == OpKind.Acknowledge || second.Op.End >= job.HiddenUntil(first.Op) - Slack);
 
     /// <summary>Finds the nack that was certainly the last thing to happen to a result before a pull got it.</summary>
     private ClientOp? FindNackBefore(JobTimeline job, ClientOp pull) =>

@@ -33,9 +33,6 @@ internal sealed record NodeStatus(
     long Term,
     bool IsHealthy)
 {
-    /// <summary><see cref="Version"/> without a suffix such as +COMMIT.</summary>
-    public Version Release => System.Version.Parse(Version.Split('+', '-')[0]);
-
     public static NodeStatus Parse(string json)
     {
         using JsonDocument document = JsonDocument.Parse(json);

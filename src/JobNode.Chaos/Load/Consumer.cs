@@ -14,9 +14,6 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
 
     private int _sequence;
 
-    /// <summary>Whether the last pull has said so, which it does only once all voters run 0.28 or later.</summary>
-    private bool _canNack;
-
     public Task StepAsync() => random.Next(2) == 0 ? LeaseAsync() : PullWithoutLeaseAsync();
 
     public Task PullNowAsync() => PullAsync(NewPull() with { Wait = 0 });
@@ -72,7 +69,7 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
             ids = random.Next(2) == 0 ? ids : await PullAsync(pull);
         }
 
-        while (_canNack && ids.Length > 0 && random.Next(3) == 0)
+        while (ids.Length > 0 && random.Next(3) == 0)
         {
             int kept = random.Next(ids.Length);
             await NackAsync(pull.Key, ids[kept..], delay: random.Next(2) == 0 ? null : random.Next(LeaseSeconds + 1));
@@ -122,7 +119,6 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
 
             JobRow[] jobs = JobRow.ParseAll(text);
             ids = [.. jobs.Select(job => job.Id)];
-            _canNack = jobs.Any(job => job.CanNack);
             history.RecordPull(pull with { Begin = attempt.Begin, End = attempt.End, Jobs = ids }, jobs, attempt);
             return true;
         });

@@ -3,8 +3,8 @@ using System.Text.Json;
 namespace JobNode.Chaos.Load;
 
 /// <summary>
-/// Sends folders as <c>jobnode enqueue</c> does: begins a run, submits digests that their paths identify, and finishes. Clients
-/// before 0.18 announce a sender without a run.
+/// Sends folders as <c>jobnode enqueue</c> does: begins a run, submits digests that their paths identify, and finishes. Some
+/// folders get a sender without a run instead.
 /// </summary>
 internal sealed class FolderClient(string name, RequestSender sender, History history, Report report, Random random)
 {

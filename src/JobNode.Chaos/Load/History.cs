@@ -65,8 +65,6 @@ internal sealed record JobRow(string Id, string State, string? Result)
 
     public bool IsPaused { get; private init; }
 
-    public bool CanNack { get; private init; }
-
     public int? Deliveries { get; private init; }
 
     public static JobRow From(JsonElement job) => new(
@@ -75,7 +73,6 @@ internal sealed record JobRow(string Id, string State, string? Result)
         job.GetProperty("result").GetString())
     {
         IsPaused = job.TryGetProperty("paused", out JsonElement paused) && paused.GetBoolean(),
-        CanNack = job.TryGetProperty("canNack", out _),
         Deliveries = job.TryGetProperty("deliveries", out JsonElement deliveries) ? deliveries.GetInt32() : null,
     };
 
@@ -114,9 +111,6 @@ internal sealed class History(Report report)
     private readonly HashSet<string> _reported = [];
 
     public double Now => Stopwatch.GetElapsedTime(_startedAt).TotalSeconds;
-
-    /// <summary>How many seconds early a lease may expire.</summary>
-    public double LeaseSlack { get; init; } = HistoryChecker.DefaultSlack;
 
     public int Accepted { get; private set; }
 
@@ -337,7 +331,7 @@ internal sealed class History(Report report)
         }
 
         var checker = new HistoryChecker(ops, elections);
-        FailAll(Anomaly.Doubled, checker.FindDuplicates(LeaseSlack));
+        FailAll(Anomaly.Doubled, checker.FindDuplicates());
         FailAll(Anomaly.Other, checker.FindSkipped());
         FailAll(Anomaly.Other, checker.FindOutOfOrder());
         FailAll(Anomaly.Other, checker.FindMiscounted());

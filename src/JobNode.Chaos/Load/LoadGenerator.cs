@@ -44,9 +44,6 @@ internal sealed class LoadGenerator
 
     public Poller Poller { get; }
 
-    /// <summary>Whether folders are also sent as runs, which all nodes must support.</summary>
-    public bool SendsRuns { get; set; }
-
     private Uri[] Nodes => [.. _cluster.Hosts.Select(host => host.Api)];
 
     public void Start()
@@ -60,7 +57,7 @@ internal sealed class LoadGenerator
             .. Enumerable.Range(0, ClientCount).Select(_ => RunAsync(NewClient().StepAsync, MaxThinkTimeMs)),
             .. Enumerable.Range(0, LongJobClients).Select(_ => RunAsync(NewClient().RunLongJobAsync, MaxThinkTimeMs)),
             .. _bulkClients.Select(client => RunAsync(client.StepAsync, MaxThinkTimeMs)),
-            RunAsync(() => folders.SendFolderAsync(asRun: SendsRuns && random.Next(3) > 0), FolderPauseMs),
+            RunAsync(() => folders.SendFolderAsync(asRun: random.Next(3) > 0), FolderPauseMs),
             RunAsync(Poller.PollAsync, MaxThinkTimeMs / 4),
         ];
         Resume();
