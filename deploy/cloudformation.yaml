@@ -121,14 +121,8 @@ Parameters:
     Description: Contains package-SHA256 and userdata-SHA256 under KeyPrefix, uploaded by deploy.sh.
   KeyPrefix:
     Type: String
-    Default: ""
-    AllowedPattern: "([A-Za-z0-9-]+/)*"
-    Description: Set by deploy.sh. The part of the bucket that belongs to this stack. If empty, the nodes may read all of it.
-  UnprefixedObjects:
-    Type: String
-    Default: ""
-    AllowedPattern: "([^,*?]+,[^,*?]+)?"
-    Description: Set by deploy.sh. The package and the user data that the stack had before it got a KeyPrefix, as BUCKET/KEY.
+    AllowedPattern: "([A-Za-z0-9-]+/)+"
+    Description: Set by deploy.sh. The part of the bucket that belongs to this stack.
   PackageSha256:
     Type: String
     AllowedPattern: "[0-9a-f]{64}"
@@ -143,12 +137,11 @@ Conditions:
   HasBalancer: !Equals [!Ref LoadBalancer, "yes"]
   HasAlarm: !Equals [!Ref Alarm, "yes"]
   HasAlarmEmail: !Not [!Equals [!Ref AlarmEmail, ""]]
-  HasSchedule: !And [!Not [!Equals [!Ref BackupInterval, "off"]], !Not [!Equals [!Ref KeyPrefix, ""]]]
+  HasSchedule: !Not [!Equals [!Ref BackupInterval, "off"]]
   HasBackupAlarm: !And [{Condition: HasAlarm}, {Condition: HasSchedule}]
   SubnetAssignsAddresses: !Equals [!Ref PublicAddresses, subnet]
   HasPublicAddresses: !Equals [!Ref PublicAddresses, "yes"]
   HasPinnedImage: !Not [!Equals [!Ref PinnedImageId, ""]]
-  HasUnprefixedObjects: !Not [!Equals [!Ref UnprefixedObjects, ""]]
   HasWorkers: !Not [!Equals [!Ref WorkersMax, 0]]
   HasWorkerTypes: !Not [!Equals [!Ref WorkerInstanceTypes, ""]]
   # Templates have no loops, and Select fails past the end of a list, hence the padding.
@@ -222,16 +215,6 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub "arn:${AWS::Partition}:s3:::${Bucket}/${KeyPrefix}*"
-              # An update changes this policy first. Until it reaches a group, that group launches instances with the old keys.
-              - !If
-                - HasUnprefixedObjects
-                - Effect: Allow
-                  Action: s3:GetObject
-                  Resource:
-                    - !Sub ["arn:${AWS::Partition}:s3:::${Object}", {Object: !Select [0, !Split [",", !Ref UnprefixedObjects]]}]
-                    - !Sub ["arn:${AWS::Partition}:s3:::${Object}", {Object: !Select [1, !Split [",", !Ref UnprefixedObjects]]}]
-                    - !Sub "arn:${AWS::Partition}:s3:::${Bucket}/backup-${AWS::StackName}-????????T??????Z"
-                - !Ref AWS::NoValue
               - !If
                 - HasSchedule
                 - Effect: Allow
@@ -310,8 +293,8 @@ Resources:
         BlockDeviceMappings:
           - DeviceName: /dev/xvda
             Ebs: {VolumeType: gp3, VolumeSize: !Ref DataGiB, Encrypted: true, DeleteOnTermination: true}
-        # /root/userdata returns once /readyz/voter succeeds. A version before 0.12 lacks that, so it gets five minutes to catch
-        # up. The signal is sent from here, so that it depends neither on the package's version nor on its download.
+        # /root/userdata returns once /readyz/voter succeeds. The signal is sent from here, so that a failed download sends one
+        # too. Any edit, even of a space, replaces the nodes in a stack's next update, also in one that should keep them.
         UserData:
           Fn::Base64: !Sub
             - |
@@ -340,7 +323,6 @@ Resources:
               curl -fs --max-time 5 --retry 5 -o /dev/null http://127.0.0.1:5000/readyz/voter || sleep 300
               signal SUCCESS
             - BalancerName: !If [HasBalancer, !GetAtt Balancer.DNSName, ""]
-              # Without a schedule, this adds not even a space, so that a stack from before BackupInterval keeps its nodes.
               Schedule: !If
                 - HasSchedule
                 - !Sub " BACKUP_INTERVAL=${BackupInterval} BACKUP_URL=s3://${Bucket}/${KeyPrefix}scheduled/"

@@ -3,9 +3,9 @@
 # Usage: deploy/deploy.sh [Name=Value...]
 # Names are the parameters of deploy/cloudformation.yaml. On update, omitted parameters keep their values.
 # Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz; 'deployed' keeps the cluster's), TOKEN (API token; default:
-# the first admin token in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions, quotas,
-# routes and version), BACKUP=no (create a stack without any backups, or skip the one before this update), BACKUP=yes (save that
-# one on any stack), REQUIRE_TOKEN=yes (refuse every request without a token, from now on), and those of deploy/lib/account.sh.
+# the first admin token in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions, quotas
+# and routes), BACKUP=no (create a stack without any backups, or skip the one before this update), BACKUP=yes (save that one on
+# any stack), REQUIRE_TOKEN=yes (refuse every request without a token, from now on), and those of deploy/lib/account.sh.
 # See docs/ec2.md for the architecture and costs. deploy/teardown.sh removes everything.
 set -euo pipefail
 
@@ -18,6 +18,8 @@ template=$folder/cloudformation.yaml
 . "$folder/lib/parameters.sh"
 # shellcheck source=deploy/lib/checks.sh
 . "$folder/lib/checks.sh"
+# shellcheck source=deploy/lib/versions.sh
+. "$folder/lib/versions.sh"
 # shellcheck source=deploy/lib/network.sh
 . "$folder/lib/network.sh"
 # shellcheck source=deploy/lib/hostnames.sh
@@ -35,9 +37,9 @@ template=$folder/cloudformation.yaml
 # shellcheck source=deploy/lib/client.sh
 . "$folder/lib/client.sh"
 
-# teardown.sh deletes by the prefix and by UnprefixedObjects, so only this script sets them. BACKUP sets BackupBeforeUpdate.
+# teardown.sh deletes by the prefix, so only this script sets it. BACKUP sets BackupBeforeUpdate.
 names=$(sed -n '/^Parameters:/,/^Conditions:/s/^  \([A-Za-z0-9]*\):$/\1/p' "$template" |
-    grep -vxE 'KeyPrefix|UnprefixedObjects|BackupBeforeUpdate')
+    grep -vxE 'KeyPrefix|BackupBeforeUpdate')
 for parameter in "$@"; do
     [[ $parameter = *=* && $'\n'$names$'\n' = *$'\n'${parameter%%=*}$'\n'* ]] ||
         fail "'$parameter' is not a setting. Write Name=Value with one of these names: ${names//$'\n'/, }."
@@ -71,10 +73,11 @@ choose_vpc
 
 choose_processor
 choose_package
+[ -z "$existing" ] || check_cluster_version
 [ "${CHECKS:-}" = no ] || check_permissions
-[ -z "$existing" ] || [ "${CHECKS:-}" = no ] || [ "$checksum" = "$(deployed PackageSha256)" ] || check_version
 choose_instances
 [ "$processor" != "$fallback" ] || choose_package
+[ -z "$package" ] || check_package_version
 [[ $(parameter SubnetIds) = *,*,* ]] || fail "a cluster needs three subnets in three zones: specify SubnetIds=...,...,..."
 choose_addresses
 choose_allowed_range
@@ -106,7 +109,6 @@ if [ -n "$package" ]; then
     [ -z "$existing" ] || [ "$checksum" = "$(deployed PackageSha256)" ] ||
         echo "$package is not the cluster's package, so the nodes will be replaced one at a time."
 fi
-check_schedule
 
 show_log() {
     echo "The end of the log in /jobnode/$stack:"
@@ -156,28 +158,15 @@ update_stack() {
     fail "$(explain_status)${backup:+ The backup from before the update is $backup.}"
 }
 
-# Takes the steps that would not be safe as part of one update, with the cluster's current settings.
-prepare_update() {
-    local image kept policy count wanted
-    image=$(deployed PinnedImageId)
-    kept=("PinnedImageId=${image:-$(deployed ResolvedImageId)}")
-    # Any update would give an older stack its alarm.
-    has_alarm || kept+=(Alarm=no AlarmEmail=)
-
-    # A rollback follows the policy of the previous template. Without signals, it could replace every voter with an older version
-    # that can no longer join.
-    policy=$(run aws cloudformation get-template --stack-name "$stack" --query TemplateBody --output text)
-    if [[ $policy != *WaitOnResourceSignals* ]]; then
-        echo "This stack does not wait for its nodes during an update. To change that, they will be replaced one at a time."
-        [ "$checksum" = "$(deployed PackageSha256)" ] || update_stack "${kept[@]}"
-    fi
-
-    # Auto Scaling terminates all surplus instances at once, also when it rolls back growth, and they might be most voters.
+# Comes within one of CoreNodes, with the cluster's current settings. Auto Scaling terminates all surplus instances at once, also
+# when it rolls back growth, and they might be most voters.
+resize_in_steps() {
+    local count wanted
     count=$(deployed CoreNodes) wanted=$(parameter CoreNodes)
     while ((wanted > count + 1 || wanted < count - 1)); do
         count=$((wanted > count ? count + 1 : count - 1))
         echo "The cluster changes by one core node per update: next, it gets $count."
-        update_stack "${kept[@]}" "CoreNodes=$count"
+        update_stack "CoreNodes=$count"
     done
 }
 
@@ -187,7 +176,7 @@ prepare_update() {
 backup=''
 if [ -n "$existing" ]; then
     back_up_before_update
-    prepare_update
+    resize_in_steps
 fi
 if [ -n "$was_open" ]; then
     # The existing nodes would reject new nodes with TLS. Switch them all over at once first, which causes a brief outage.

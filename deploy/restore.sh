@@ -13,8 +13,6 @@ folder=$(cd "$(dirname "$0")" && pwd)
 . "$folder/lib/parameters.sh"
 # shellcheck source=deploy/lib/bucket.sh
 . "$folder/lib/bucket.sh"
-# shellcheck source=deploy/lib/secrets.sh
-. "$folder/lib/secrets.sh"
 # shellcheck source=deploy/lib/nodes.sh
 . "$folder/lib/nodes.sh"
 

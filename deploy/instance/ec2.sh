@@ -240,13 +240,8 @@ send_boot_log() {
 }
 
 # Prints the reason and the HTTP status. /readyz alone succeeds before a new voter has caught up, and a rolling update would
-# then terminate the next one too early. Versions before 0.12 have nothing better.
-probe() {
-    local answer
-    answer=$(curl -sS --max-time 5 -w ' %{http_code}' $API/readyz/voter 2>&1) || true
-    [[ $answer != *' 404' ]] || answer=$(curl -sS --max-time 5 -w ' %{http_code}' $API/readyz 2>&1) || true
-    echo "$answer"
-}
+# then terminate the next one too early.
+probe() { curl -sS --max-time 5 -w ' %{http_code}' $API/readyz/voter 2>&1 || true; }
 
 wait_until_ready() {
     local before

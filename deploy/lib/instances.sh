@@ -22,10 +22,9 @@ processor_of() {
 
 # choose_processor: sets $processor, $switching if the cluster has another one, and $fallback if a new one may have Arm instead.
 choose_processor() {
-    local current=''
+    local current
+    current=$(deployed Processor)
     fallback='' switching=''
-    [ -z "$existing" ] || current=$(deployed Processor)
-    [ -z "$existing" ] || current=${current:-x86_64}
     processor=$(given Processor)
     processor=${processor:-$current}
     if [ -z "$processor" ] && [ -n "${PACKAGE:-}" ]; then
@@ -200,9 +199,7 @@ choose_instances() {
 choose_image() {
     local name image built
     [ -z "$(given PinnedImageId)" ] || return 0
-    if [ "$checksum" = "$(deployed PackageSha256)" ] && [ -z "$(given ImageId)$switching" ]; then
-        image=$(deployed ResolvedImageId)
-        [ -z "$image" ] || default PinnedImageId "$image"
+    if [[ $checksum = "$(deployed PackageSha256)" && -n $(parameter PinnedImageId) && -z $(given ImageId)$switching ]]; then
         return
     fi
     name=$(parameter ImageId)

@@ -70,35 +70,6 @@ core_nodes() {
         --query "AutoScalingGroups[].Instances[?LifecycleState=='InService'][].InstanceId"
 }
 
-# Fails unless the cluster runs 0.14 or later: a new node could not join an older one. A command reports only success or failure,
-# so a second one tells an old version from a node that does not answer.
-check_version() {
-    local id outdated="'^jobnode 0[.]([0-9]|1[0-3])[.]'"
-    for id in $(core_nodes); do
-        if run_command "jobnode version | grep -Ev $outdated" --instance-ids "$id"; then
-            check_package_age "$id"
-            return
-        fi
-        ! run_command "jobnode version | grep -E $outdated" --instance-ids "$id" ||
-            fail "the cluster runs a version before 0.14, which a rolling update cannot replace. Nothing was changed. Stop all" \
-                "nodes and start them with this version, or upgrade the cluster to 0.16 first.
-  With downtime: save a backup with 'jobnode backup', create a stack with STACK=NAME deploy/deploy.sh, and restore it there.
-  Without: run 'make deb' and deploy/deploy.sh in a checkout of 0.16, then run this again.
-See 'Old EC2 stacks and Helm releases' in docs/upgrading.md."
-    done
-    fail "no node reported its version, see above, so the stack is unchanged. If it runs 0.14 or later, set CHECKS=no."
-}
-
-# check_package_age INSTANCE: a node that is too old to vote fails /readyz/voter, so its update rolls back in time. Packages before
-# 0.20 pass that check, and voters would be terminated without successors. Their man pages name no version.
-check_package_age() {
-    local title
-    title=$({ tar -xzOf "$package" usr/share/man/man1/jobnode.1.gz | gzip -dc; } 2>/dev/null | sed -n 1p) || true
-    [ "$title" != ".TH JOBNODE 1" ] || run_command "jobnode version | grep -E '^jobnode 0[.]1[0-9][.]'" --instance-ids "$1" ||
-        fail "$package is older than the cluster, so its nodes could never vote. Nothing was changed. To keep the cluster's" \
-            "package, set PACKAGE=deployed. To go back, see 'Downgrading' in docs/upgrading.md."
-}
-
 # save_backup INSTANCES: has one of these core nodes save a backup in S3, and sets $backup to its address.
 save_backup() {
     local url
@@ -121,9 +92,6 @@ upload_backup() (
 
     # shellcheck disable=SC2016  # expanded on the node
     command='. /etc/jobnode/jobnode.env; cd $(mktemp -d -p /var/tmp); trap '\''rm -r $PWD'\'' EXIT;'
-    # Instances up to 0.25 would use the first token in the file, whatever its scopes.
-    [ -z "$(deployed SsmPath)" ] || command+=" grep -Ei '$admin_line' /etc/jobnode/api-tokens >token || { echo No token has the\
- scope admin.; exit 1; }; JOBNODE_TOKEN_FILE=token;"
     command+=" jobnode backup backup >saved; cluster=\$(grep -Eo 'of cluster [0-9a-z-]+' saved | cut -d' ' -f3);"
     # IAM takes a while to apply the policy.
     command+=" for try in 1 2 3 4 5 6; do aws s3 cp --only-show-errors backup $1 --metadata cluster=\${cluster:-unknown} &&"

@@ -1,13 +1,12 @@
 # Sourced by deploy.sh, connect.sh and renew.sh. The stack's parameters: those that are deployed, and those of this run.
 # shellcheck shell=bash disable=SC2154
 
-# Lines of Name=Value. $existing also has StackStatus and ResolvedImageId, and is empty if there is no stack.
+# Lines of Name=Value. $existing also has StackStatus, and is empty if there is no stack.
 existing=''
 parameters=()
 
 read_stack() {
-    local query="Stacks[0].[join('=', ['StackStatus', StackStatus]), Parameters[].join('=', [ParameterKey, ParameterValue]),"
-    query+=" Parameters[?ResolvedValue].join('=', ['ResolvedImageId', ResolvedValue])][]"
+    local query="Stacks[0].[join('=', ['StackStatus', StackStatus]), Parameters[].join('=', [ParameterKey, ParameterValue])][]"
     if existing=$(run aws cloudformation describe-stacks --stack-name "$stack" --output text --query "$query" 2>&1); then
         existing=${existing//$'\t'/$'\n'}
         # A stack in review has no resources yet, so treat it as new.

@@ -22,29 +22,7 @@ choose_schedule() {
     fi
 }
 
-package_has_schedule() {
-    local files url
-    if [ -n "$package" ]; then
-        tar -tzf "$package" usr/lib/jobnode/ec2-backup >/dev/null 2>&1
-        return
-    fi
-    ! had_schedule || return 0
-    url=s3://$(deployed Bucket)/$(deployed KeyPrefix)package-$checksum
-    files=$(run aws s3 cp --only-show-errors "$url" - | tar -tzf -) ||
-        fail "$url cannot be read, so it is unknown whether it can save scheduled backups. Set PACKAGE to a local package."
-    [[ $files = *usr/lib/jobnode/ec2-backup* ]]
-}
-
-# Turns off a schedule that the nodes could not follow. Call it after upload_package, which chooses the key prefix.
-check_schedule() {
-    has_schedule || return 0
-    if [ -n "$(parameter KeyPrefix)" ] && package_has_schedule; then return; fi
-    echo "Warning: scheduled backups need a package of 0.32 or later and a key prefix, so the stack is deployed without them." \
-        "A new package brings both: deploy it with BackupInterval=$(parameter BackupInterval)." >&2
-    parameters+=(BackupInterval=off)
-}
-
-# Call it after check_schedule, because only a schedule that the stack really gets ends the BACKUP=no of its creation.
+# A schedule ends the BACKUP=no with which the stack was created.
 back_up_before_update() {
     if has_schedule && [ "$(deployed BackupBeforeUpdate)" = no ]; then parameters+=(BackupBeforeUpdate=yes); fi
     if [ "${BACKUP:-$(parameter BackupBeforeUpdate)}" != no ]; then

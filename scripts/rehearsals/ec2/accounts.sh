@@ -60,6 +60,7 @@ play_regions() {
     mkdir -p "$checkout/artifacts" "$work/arm/usr/bin"
     cp -r deploy "$checkout"
     cp artifacts/jobnode-linux-x64.tar.gz "$checkout/artifacts"
+    tar -C "$work/arm" -xzf artifacts/jobnode-linux-x64.tar.gz usr/share/man/man1/jobnode.1.gz
     # An ELF header up to e_machine, which is 183 for Arm.
     printf '\177ELF\2\1\1\0\0\0\0\0\0\0\0\0\3\0\267\0' >"$work/arm/usr/bin/jobnode"
 
@@ -85,7 +86,7 @@ play_regions() {
     use_region ap-south-1
     fails deploy.sh $elsewhere
     says "Arm nodes need only 3"
-    tar -C "$work/arm" -czf "$checkout/artifacts/jobnode-linux-arm64.tar.gz" usr/bin/jobnode
+    tar -C "$work/arm" -czf "$checkout/artifacts/jobnode-linux-arm64.tar.gz" usr
     account boot "the disk is on fire"
     fails deploy.sh $elsewhere
     says "the disk is on fire"
@@ -105,9 +106,9 @@ play_regions() {
     step "opening it to half the internet removed anonymous access first"
 }
 
-# Three stacks in a versioned bucket of the user's, without hosts. The two named jobnode begin without a prefix.
+# Three stacks in a versioned bucket of the user's, without hosts. Two have the same name, in different regions.
 play_bucket() {
-    local elsewhere=AllowedCidr=203.0.113.0/24 checkout=$PWD old region before
+    local elsewhere=AllowedCidr=203.0.113.0/24 checkout=$PWD region
     account hosts none
     account quota 32
     export BUCKET=team-files
@@ -117,23 +118,13 @@ play_bucket() {
     for region in eu-west-3 eu-central-1; do
         use_region $region
         succeeds deploy.sh $elsewhere
-        aws s3 mv --quiet --recursive "s3://$BUCKET/$(deployed KeyPrefix)" s3://$BUCKET/
-        aws cloudformation deploy --stack-name jobnode --template-file deploy/cloudformation.yaml --capabilities CAPABILITY_IAM \
-            --parameter-overrides KeyPrefix= >/dev/null
     done
-    old=package-$(deployed PackageSha256) before=$(replacements)
-    BACKUP=no succeeds deploy.sh
-    [ "$(replacements)" = "$before" ] || fail "the same package replaced the nodes"
-    step "a stack without a prefix keeps its nodes while it keeps its package"
-
-    gzip -dc artifacts/jobnode-linux-x64.tar.gz | gzip -1 >"$work/new.tar.gz"
-    BACKUP=no CHECKS=no PACKAGE=$work/new.tar.gz succeeds deploy.sh
-    [ "$(deployed KeyPrefix)" = jobnode/123456789012/eu-central-1/jobnode/ ] || fail "a new package brought no prefix"
     STACK=jobnode-2 succeeds deploy.sh $elsewhere
+    gzip -dc artifacts/jobnode-linux-x64.tar.gz | gzip -1 >"$work/new.tar.gz"
+    BACKUP=no PACKAGE=$work/new.tar.gz succeeds deploy.sh
     succeeds teardown.sh --yes
-    says "$old: another stack, jobnode, may need it"
-    [ "$(list_versions | grep -c /jobnode-2/)" = 2 ] || fail "teardown.sh deleted the files of jobnode-2"
-    step "a new package gave it a prefix, and teardown.sh kept the old one for the stack in Paris"
+    [ "$(list_versions | grep -cE '/jobnode-2/|/eu-west-3/')" = 4 ] || fail "teardown.sh deleted the files of another stack"
+    step "a stack got a new package and was removed, and the two others kept their files"
 
     STACK=jobnode-2 succeeds teardown.sh --yes
     use_region eu-west-3

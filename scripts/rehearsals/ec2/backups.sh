@@ -1,8 +1,8 @@
 # Sourced by scripts/rehearsals/ec2.sh. The scenarios for scheduled backups and deploy/restore.sh.
 # shellcheck shell=bash disable=SC2154
 
-# Release 0.31.0, the last without scheduled backups.
-readonly BEFORE_SCHEDULES=386d25e2
+# Release 0.34.0, the oldest whose stacks can be updated.
+readonly OLDEST_RELEASE=111a65a6
 
 # Every core node is lost, and the empty cluster that replaces them saves more backups than are kept.
 play_loss() {
@@ -130,19 +130,18 @@ play_quorum() {
     step "a repeat restored all results, and kept the survivor's old data; the hooks are completed, and the worker is back"
 }
 
-# A stack of 0.31 is restored, updated, and given a schedule. Its package has the scripts of 0.31, and today's binary.
+# A stack of 0.34 is updated, restored, and given a schedule. Its package has the scripts of 0.34, and today's binary.
 play_upgrade() {
     local results old=$work/old
     mkdir -p "$old/artifacts"
-    git archive $BEFORE_SCHEDULES deploy scripts CHANGELOG.md | tar -C "$old" -x
+    git archive $OLDEST_RELEASE | tar -C "$old" -x
     cp artifacts/jobnode "$old/artifacts"
-    bash "$old/scripts/archive.sh" >/dev/null
-    create_cluster "$old/deploy/deploy.sh"
+    bash "$old/scripts/release/archive.sh" '' "$old/artifacts" >/dev/null
+    create_cluster "$old/deploy/deploy.sh" BackupInterval=off
     log_in
-    PACKAGE=deployed with_hosts deploy/deploy.sh BackupInterval=1h || fail "deploy.sh failed"
-    says "deployed without them"
+    PACKAGE=deployed with_hosts deploy/deploy.sh || fail "deploy.sh failed"
     [ "$(replacements) $(alarms)" = "0 jobnode-stopped" ] || fail "the new template changed the nodes or the alarms"
-    step "the new template replaces no node of a stack of 0.31, and deploy.sh says that its package can have no schedule"
+    step "the new template replaces no node of a stack of 0.34"
 
     results=''
     restore "$(sed -n 's/^Saved a backup as \(.*\)\.$/\1/p' "$work/deploy.log")"

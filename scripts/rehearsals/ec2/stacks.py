@@ -181,18 +181,12 @@ def install() -> None:
         return updated
 
     def describe_stacks(response: CloudFormationResponse) -> ActionResult:
-        """Reports each parameter as it was given, and the value of an SSM parameter beside it."""
+        """Reports each parameter as it was given, even one that names an SSM parameter."""
         return ActionResult({"Stacks": [
             {
                 "StackId": stack.stack_id, "StackName": stack.name, "StackStatus": stack.status, "Outputs": stack.outputs,
                 "Tags": {},
-                "Parameters": [
-                    {
-                        "ParameterKey": name, "ParameterValue": value,
-                        "ResolvedValue": stack.resource_map.resolved_parameters.get(name) if name == "ImageId" else None,
-                    }
-                    for name, value in stack.stack_parameters.items()
-                ],
+                "Parameters": [{"ParameterKey": name, "ParameterValue": value} for name, value in stack.stack_parameters.items()],
             }
             for stack in describe(response).result["Stacks"]
         ]})

@@ -20,7 +20,8 @@ public sealed class Ec2Tests : IDisposable
 
     /// <summary>The AWS CLI's description of a cluster that has the default package.</summary>
     private const string Deployed = "STACK_HAS=\"SsmPath=/jobnode/jobnode AllowedCidr=203.0.113.0/24 VpcId=vpc-1 Bucket=mine "
-        + "SubnetIds=subnet-1,subnet-2,subnet-3 CoreInstanceType=c7a.large Processor=x86_64 ResolvedImageId=ami-01d CoreNodes=3 "
+        + "SubnetIds=subnet-1,subnet-2,subnet-3 CoreInstanceType=c7a.large Processor=x86_64 PinnedImageId=ami-01d CoreNodes=3 "
+        + $"KeyPrefix={Prefix} BackupBeforeUpdate=yes "
         + "Scheme=internet-facing Alarm=yes PackageSha256=$(sha256sum <$PACKAGE | cut -c-64)\" SECRETS=all";
 
     // The subnets of a VPC of one's own. The first three are public, by its main route table.
@@ -38,12 +39,9 @@ public sealed class Ec2Tests : IDisposable
 
     // In the tests of the bucket, $A, $B and $C are checksums, and $T is the time of a backup.
     private const string Names = "A=$(printf %064d 1) B=$(printf %064d 2) C=$(printf %064d 3) T=20260101T000000Z";
-    private const string OldStack = "STACK_HAS=\"Bucket=mine PackageSha256=$A UserDataSha256=$B\"";
-    private const string NewStack = $"STACK_HAS=\"Bucket=mine PackageSha256=$A UserDataSha256=$B KeyPrefix={Prefix}\"";
-    private const string SameUserData = "STACK_HAS+=\" UserDataSha256=$(sha256sum <deploy/ec2-userdata.sh | cut -c-64)\"";
+    private const string InBucket = $"STACK_HAS='Bucket=mine KeyPrefix={Prefix}'";
 
-    private const string WithPrefix = $"export {Deployed}; STACK_HAS+=' KeyPrefix={Prefix}';";
-    private const string WithoutBackups = $"{WithPrefix} STACK_HAS+=' BackupInterval=off BackupBeforeUpdate=no';";
+    private const string WithoutBackups = $"export {Deployed}; STACK_HAS+=' BackupInterval=off BackupBeforeUpdate=no';";
     private const string BackupAgent = "BACKUP_URL=s3://mine/scheduled/ CLUSTER_NAME=jobnode deploy/instance/ec2-backup.sh";
 
     private const string VerifyStrictly = "openssl verify -x509_strict -CAfile ~/.aws/jobnode-eu-central-1/ca.pem ~/node.pem";
@@ -67,9 +65,6 @@ public sealed class Ec2Tests : IDisposable
                 *list-objects-v2*) sed -n "s|^$4/\($6.*\) .*|-\t\1|p" ~/objects ;;
                 *delete-object*) sed -i "\|^$4/$6 ${8:-null}$|d" ~/objects ;;
                 *delete-bucket*) ! grep -q "^$4/" ~/objects || { echo BucketNotEmpty >&2; exit 254; } ;;
-                *get-bucket-policy*) [ -n "${POLICY:-}" ] && echo "$POLICY" || { echo NoSuchBucketPolicy >&2; exit 254; } ;;
-                *describe-regions*) printf 'eu-central-1\tus-east-1\n' ;;
-                *"describe-stacks --region"*) [ "$4" != us-east-1 ] || tr ' ' '\t' <<<"${OTHER_STACK:-}" ;;
                 *describe-certificate*) printf '%s\t' "${CERTIFICATE:-ISSUED}" && tr , '\t' <<<"${4##*:}" ;;
                 *Arn*) echo arn:aws:iam::123456789012:user/me ;;
                 "sts get-caller-identity"*) echo 123456789012 ;;
@@ -99,10 +94,6 @@ public sealed class Ec2Tests : IDisposable
                 *get-parameters*) [ -z "${SECRETS:-}" ] || echo "$*" | grep -o '/jobnode/[^ ]*' ;;
                 *"get-parameter --name"*.pem*) cat "$HOME/${4##*/}" 2>/dev/null || true ;;
                 *put-parameter*) cp "${9#file://}" "$HOME/${7##*/}" ;;
-                *"jobnode version"*)
-                    command=${*: -1}
-                    echo "jobnode ${VERSION:-0.14.0}+abc" | eval "$(grep -o "grep -E.*'" <<<"$command")" >/dev/null &&
-                        echo passed || echo failed ;;
                 *send-command*"${FAILING_STEP:-none}"*) echo failed ;;
                 # Systems Manager reports a Success although it cannot deliver $UNDELIVERED to the instance $MISSED.
                 *send-command*@(--targets|"${MISSED:-none} ")*"${UNDELIVERED:-none}"*)
@@ -121,7 +112,6 @@ public sealed class Ec2Tests : IDisposable
                 *"--command-id failed"*) echo Failed ;;
                 *list-commands*) echo "${COMMANDS:-Success}" ;;
                 *NodeRole*) echo the-role ;;
-                *get-template*) echo "${TEMPLATE:-WaitOnResourceSignals}" ;;
                 "cloudformation deploy"*) exit "${DEPLOY_CODE:-0}" ;;
                 *Terminating*) echo i-9 ;;
                 *"instance-id,Values=i-9"*) echo 10.0.0.9 ;;
@@ -153,8 +143,9 @@ public sealed class Ec2Tests : IDisposable
             """);
         File.WriteAllText(Calls, "");
         File.WriteAllText(Path.Combine(_directory, "api-tokens"), "the-token-of-the-admin admin\n* enqueue,pull\n");
-        CreatePackage("x64", elfMachine: 62);
-        CreatePackage("arm64", elfMachine: 183);
+        CreatePackage("x64", "0.34.0");
+        CreatePackage("arm64", "0.34.0", elfMachine: 183);
+        CreatePackage("next", "1.0.0");
     }
 
     private string Calls => Path.Combine(_directory, "calls");
@@ -249,9 +240,10 @@ public sealed class Ec2Tests : IDisposable
     [InlineData(
         $"{Deployed} PACKAGE=~/arm64 deploy/deploy.sh Processor=arm64",
         "CoreInstanceType=c8g.large WorkerInstanceTypes=c8g.large ImageId=[^ ]*-arm64 PinnedImageId=ami-0e3")]
-    [InlineData($"{Deployed} deploy/deploy.sh", "overrides PinnedImageId=ami-01d Bucket=mine ")]
-    [InlineData($"{Deployed} PACKAGE=deployed deploy/deploy.sh WorkersMax=2", "overrides WorkersMax=2 PinnedImageId=ami-01d\n")]
-    [InlineData($"{Deployed} PACKAGE=README.md deploy/deploy.sh", "overrides WorkerInstanceTypes=.* PinnedImageId=ami-0e3")]
+    [InlineData($"{Deployed} deploy/deploy.sh", "overrides Bucket=mine ")]
+    [InlineData($"{Deployed} PACKAGE=deployed deploy/deploy.sh WorkersMax=2", "overrides WorkersMax=2\n")]
+    [InlineData($"{Deployed} PACKAGE=deployed deploy/deploy.sh PinnedImageId=", " PinnedImageId=ami-0e3\n")]
+    [InlineData($"{Deployed} PACKAGE=~/next deploy/deploy.sh", "overrides WorkerInstanceTypes=.* PinnedImageId=ami-0e3")]
     [InlineData("LACKS='ec2:RunInstances False 0' deploy/deploy.sh", "cloudformation deploy")]
     [InlineData("LACKS='ec2:RunInstances None 1' deploy/deploy.sh", "cloudformation deploy")]
     [InlineData(
@@ -268,7 +260,7 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("MAIN_ROUTE=other deploy/deploy.sh", "PublicAddresses=no Scheme=internal ")]
     [InlineData("MAIN_ROUTE=None deploy/deploy.sh", "m7i-flex.large AllowedCidr=")]
     [InlineData("DENIED=route-tables deploy/deploy.sh", "m7i-flex.large AllowedCidr=")]
-    [InlineData($"{InOwnVpc} deploy/deploy.sh Scheme=internet-facing {Public}", $"{Public} PinnedImageId=")]
+    [InlineData($"{InOwnVpc} deploy/deploy.sh Scheme=internet-facing {Public}", $"{Public} Bucket=")]
     [InlineData($"{InOwnVpc} STACK_HAS+=' LoadBalancer=no'; deploy/deploy.sh LoadBalancer=yes Scheme=internal", "overrides Load")]
     [InlineData(
         $"{InOwnVpc} STACK_HAS+=' LoadBalancer=no'; deploy/deploy.sh LoadBalancer=yes {Private}",
@@ -282,10 +274,9 @@ public sealed class Ec2Tests : IDisposable
         $"export {Deployed}; STACK_HAS+=' {Certificate}b,a HostNames=a,b'; deploy/deploy.sh {Certificate}c", " HostNames=c ")]
     [InlineData($"{WithOldName} deploy/deploy.sh {Certificate}new.test,old.test", " HostNames=old.test,new.test ")]
     [InlineData($"{WithOldName} deploy/deploy.sh '{Certificate}test,*.test'", " HostNames=old.test,test ")]
-    [InlineData($"{WithOldName} deploy/deploy.sh '{Certificate}*.new' HostNames=a.new", " HostNames=a.new Pinned")]
-    [InlineData($"{WithOldName} STACK_HAS+=,proxy; deploy/deploy.sh {Certificate}old.test,b", "old.test,b PinnedImageId=")]
+    [InlineData($"{WithOldName} deploy/deploy.sh '{Certificate}*.new' HostNames=a.new", " HostNames=a.new Bucket=")]
+    [InlineData($"{WithOldName} STACK_HAS+=,proxy; deploy/deploy.sh {Certificate}old.test,b", "old.test,b Bucket=")]
     [InlineData($"DENIED=acm\\ describe deploy/deploy.sh {Certificate}a HostNames=b", " HostNames=b ")]
-    [InlineData($"export {Deployed}; STACK_HAS+=' Alarm='; deploy/deploy.sh Alarm=no CoreNodes=5", "Alarm=no .*CoreNodes=4")]
     public async Task The_stack_fits_the_account_and_changes_no_more_than_it_must(string command, string expected)
     {
         Shell run = await RunAsync(command);
@@ -306,15 +297,14 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [Theory]
-    [InlineData(200, 503, 200)]
-    [InlineData(503, 200, 503)]
-    [InlineData(404, 200, 200)]
-    [InlineData(404, 503, 503)]
-    public async Task A_node_is_in_service_once_it_votes_or_is_too_old_to_say(int voter, int ready, int expected)
+    [InlineData(200, 503)]
+    [InlineData(503, 200)]
+    [InlineData(404, 200)]
+    public async Task A_node_is_in_service_only_once_it_votes(int voter, int ready)
     {
         CreateStub("curl", $"[[ $* = */readyz/voter ]] && echo why {voter} || echo why {ready}");
 
-        Assert.Equal($"why {expected}", (await RunAsync("bash deploy/instance/ec2.sh probe")).Output.Trim());
+        Assert.Equal($"why {voter}", (await RunAsync("bash deploy/instance/ec2.sh probe")).Output.Trim());
     }
 
     [Fact]
@@ -323,7 +313,7 @@ public sealed class Ec2Tests : IDisposable
         Shell run = await RunAsync($"{Deployed.Replace("=/jobnode/jobnode", "=")} deploy/deploy.sh CoreNodes=4");
 
         Assert.True(run.Code == 0, run.Output);
-        Assert.Contains("--parameter-overrides CoreNodes=4 PinnedImageId=ami-01d Bucket=", File.ReadAllText(Calls));
+        Assert.Contains("--parameter-overrides CoreNodes=4 Bucket=", File.ReadAllText(Calls));
         Assert.Contains("anyone in 203.0.113.0/24 can cancel jobs", run.Output);
         Assert.DoesNotMatch("aws ssm (get|put)-parameter", File.ReadAllText(Calls));
     }
@@ -349,13 +339,10 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("deploy/deploy.sh DrainTarget=5m", 0, "grant, backup i-1, revoke, DrainTarget=5m")]
     [InlineData("COMMANDS=Failed deploy/deploy.sh DrainTarget=5m", 1, "grant, backup i-1, backup i-2, revoke")]
     [InlineData("BACKUP=no deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
-    [InlineData("BACKUP=no deploy/deploy.sh CoreNodes=6", 0, "Pinned CoreNodes=4, Pinned CoreNodes=5, CoreNodes=6")]
-    [InlineData("BACKUP=no DEPLOY_CODE=1 deploy/deploy.sh CoreNodes=6", 1, "Pinned CoreNodes=4")]
-    [InlineData("STACK_HAS+=' CoreNodes=5' BACKUP=no deploy/deploy.sh CoreNodes=3", 0, "Pinned CoreNodes=4, CoreNodes=3")]
-    [InlineData("BACKUP=no TEMPLATE=old deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
-    [InlineData("BACKUP=no TEMPLATE=old PACKAGE=README.md deploy/deploy.sh DrainTarget=5m", 0, "version, Pinned, DrainTarget=5m")]
-    [InlineData("BACKUP=no VERSION=1.0.0 PACKAGE=README.md deploy/deploy.sh DrainTarget=5m", 0, "version, DrainTarget=5m")]
-    [InlineData("BACKUP=no CHECKS=no PACKAGE=README.md deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
+    [InlineData("BACKUP=no deploy/deploy.sh CoreNodes=6", 0, "only CoreNodes=4, only CoreNodes=5, CoreNodes=6")]
+    [InlineData("BACKUP=no DEPLOY_CODE=1 deploy/deploy.sh CoreNodes=6", 1, "only CoreNodes=4")]
+    [InlineData("STACK_HAS+=' CoreNodes=5' BACKUP=no deploy/deploy.sh CoreNodes=3", 0, "only CoreNodes=4, CoreNodes=3")]
+    [InlineData("BACKUP=no PACKAGE=~/next deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
     public async Task An_update_begins_with_a_backup_and_takes_only_steps_that_can_be_rolled_back(
         string command, int code, string expected)
     {
@@ -367,41 +354,64 @@ public sealed class Ec2Tests : IDisposable
         {
             [_, _, "put-role-policy", ..] => "grant",
             [_, _, "delete-role-policy", ..] => "revoke",
-            [_, _, "send-command", ..] when call.Contains("jobnode version") => "version",
             [_, _, "send-command", ..] => $"backup {Regex.Match(call, @"i-\d")}",
-            [_, _, "deploy", ..] => Regex.Match(call, "(?<=overrides )(PinnedImageId=ami-01d.*|[^ ]*)").Value
-                .Replace("ImageId=ami-01d", ""),
+            [_, _, "deploy", .., "--parameter-overrides", string setting] => $"only {setting}",
+            [_, _, "deploy", ..] => Regex.Match(call, "(?<=overrides )[^ ]*").Value,
             _ => null,
         });
         Assert.Equal(expected, string.Join(", ", steps.OfType<string>()));
     }
 
     [Theory]
-    [InlineData("VERSION=0.13.0", "Stop all nodes and start them with this version, or upgrade the cluster to 0.16 first.")]
-    [InlineData("VERSION=0.8.2", "in a checkout of 0.16")]
-    [InlineData("COMMANDS=Failed", "no node reported its version")]
-    public async Task A_new_package_changes_nothing_unless_the_cluster_runs_0_14_or_later(string cluster, string advice)
+    [InlineData("0.33.1", "PACKAGE=~/next")]
+    [InlineData("0.33.1", "PACKAGE=deployed")]
+    [InlineData("0.33.1", "PACKAGE=~/old")]
+    [InlineData("0.29.0", "PACKAGE=~/next CHECKS=no")]
+    [InlineData("0.4.0", "PACKAGE=deployed CHECKS=no BACKUP=no")]
+    [InlineData(null, "PACKAGE=~/next")]
+    public async Task A_cluster_before_0_34_is_refused_by_every_update(string? version, string settings)
     {
-        Shell run = await RunAsync($"export {Deployed}; {cluster} PACKAGE=README.md deploy/deploy.sh");
+        CreatePackage("old", version);
 
-        Assert.Equal(1, run.Code);
-        Assert.Contains(advice, run.Output);
-        Assert.All(File.ReadAllLines(Calls), call => Assert.Matches(@"^aws \S+ (describe|get|list)-|jobnode version", call));
+        await AssertRefusedAsync(
+            $"PACKAGE=~/old; export {Deployed}; DEPLOYED_PACKAGE=old {settings}", "Upgrade the cluster to 0.34 first");
+    }
+
+    [Theory]
+    [InlineData("KeyPrefix=", "")]
+    [InlineData("KeyPrefix=", "PACKAGE=deployed CHECKS=no")]
+    [InlineData("BackupBeforeUpdate=", "PACKAGE=~/next CHECKS=no")]
+    public Task A_stack_of_an_older_template_is_refused_whatever_its_package(string missing, string settings) =>
+        AssertRefusedAsync($"export {Deployed}; STACK_HAS+=' {missing}'; {settings}", "Upgrade the cluster to 0.34 first");
+
+    [Theory]
+    [InlineData("0.33.1", "")]
+    [InlineData("0.33.1", $"{Deployed} CHECKS=no")]
+    [InlineData(null, Deployed)]
+    public async Task A_package_before_0_34_is_refused(string? version, string account)
+    {
+        CreatePackage("old", version);
+
+        await AssertRefusedAsync($"{account} PACKAGE=~/old", "is not a package of jobnode 0.34 or later");
     }
 
     [Fact]
-    public async Task A_package_that_is_too_old_to_vote_and_to_say_so_changes_nothing()
-    {
-        Shell run = await RunAsync($"""
-            mkdir -p ~/usr/share/man/man1
-            echo .TH JOBNODE 1 | gzip >~/usr/share/man/man1/jobnode.1.gz
-            tar -C ~ -czf ~/old.tar.gz usr
-            export {Deployed}; VERSION=0.20.0 PACKAGE=~/old.tar.gz deploy/deploy.sh
-            """);
+    public Task A_cluster_whose_package_cannot_be_read_is_not_updated() =>
+        AssertRefusedAsync($"{Deployed} DENIED='s3 cp' PACKAGE=~/next CHECKS=no", "so the cluster's version is unknown");
 
-        Assert.Equal(1, run.Code);
-        Assert.Contains("is older than the cluster", run.Output);
-        Assert.All(File.ReadAllLines(Calls), call => Assert.Matches(@"^aws \S+ (describe|get|list)-|jobnode version", call));
+    [Theory]
+    [InlineData("0.34.0")]
+    [InlineData("0.40.1")]
+    [InlineData("0.100.0")]
+    [InlineData("10.3.0")]
+    public async Task A_cluster_of_0_34_or_later_is_updated_even_if_no_node_takes_commands(string version)
+    {
+        CreatePackage("running", version);
+
+        Shell run = await RunAsync(
+            $"{Deployed} DEPLOYED_PACKAGE=running COMMANDS=Failed BACKUP=no PACKAGE=~/next deploy/deploy.sh");
+
+        Assert.True(run.Code == 0, run.Output);
     }
 
     [Theory]
@@ -496,24 +506,20 @@ public sealed class Ec2Tests : IDisposable
     [Theory]
     [InlineData("deploy/deploy.sh", "1h")]
     [InlineData("STACK=lock REQUIRE_TOKEN=yes BACKUP=no deploy/deploy.sh", null)]
-    [InlineData($"{WithPrefix} deploy/deploy.sh", null)]
-    [InlineData($"{WithPrefix} PACKAGE=deployed deploy/deploy.sh BackupInterval=6h", "6h")]
-    [InlineData($"{WithPrefix} DEPLOYED_PACKAGE=old PACKAGE=deployed deploy/deploy.sh BackupInterval=6h", "off")]
-    [InlineData($"{WithPrefix} STACK_HAS+=' BackupInterval=1h'; PACKAGE=~/old deploy/deploy.sh", "off")]
-    [InlineData($"{Deployed} PACKAGE=deployed deploy/deploy.sh BackupInterval=6h", "off")]
-    public async Task A_stack_gets_a_schedule_if_it_is_new_or_asks_and_its_nodes_can_follow_one(string command, string? interval)
+    [InlineData($"{Deployed} deploy/deploy.sh", null)]
+    [InlineData($"{Deployed} PACKAGE=deployed deploy/deploy.sh BackupInterval=6h", "6h")]
+    public async Task A_stack_gets_a_schedule_if_it_is_new_or_asks(string command, string? interval)
     {
-        Shell run = await RunAsync($"tar -czf ~/old README.md; {command}");
+        Shell run = await RunAsync(command);
 
         Assert.True(run.Code == 0, run.Output);
         Assert.Equal(interval, Regex.Matches(File.ReadAllText(Calls), @"(?<=BackupInterval=)\w+").LastOrDefault()?.Value);
-        Assert.Equal(interval == "off", run.Output.Contains("deployed without them"));
     }
 
     [Theory]
     [InlineData("BACKUP=no deploy/deploy.sh", "BackupBeforeUpdate=no")]
     [InlineData("deploy/deploy.sh BackupInterval=off", "")]
-    [InlineData($"{WithPrefix} BACKUP=no deploy/deploy.sh", "")]
+    [InlineData($"{Deployed} BACKUP=no deploy/deploy.sh", "")]
     [InlineData($"{WithoutBackups} deploy/deploy.sh WorkersMax=97", "skips the backup")]
     [InlineData($"{WithoutBackups} BACKUP=no deploy/deploy.sh", "skips the backup")]
     [InlineData($"{WithoutBackups} BACKUP=yes deploy/deploy.sh", "Saved a backup")]
@@ -522,12 +528,11 @@ public sealed class Ec2Tests : IDisposable
     [InlineData($"{WithoutBackups} BACKUP=on deploy/deploy.sh", "Saved a backup")]
     [InlineData($"{WithoutBackups} deploy/deploy.sh BackupInterval=1h", "Saved a backup, BackupBeforeUpdate=yes")]
     [InlineData($"{WithoutBackups} BACKUP=no deploy/deploy.sh BackupInterval=1h", "BackupBeforeUpdate=yes")]
-    [InlineData($"{WithoutBackups} PACKAGE=~/old deploy/deploy.sh BackupInterval=1h", "skips the backup")]
     [InlineData($"{WithoutBackups} BACKUP=off deploy/restore.sh --yes README.md", "Saved a backup")]
     public async Task A_stack_that_is_created_without_backups_is_updated_without_one_until_it_gets_a_schedule(
         string command, string expected)
     {
-        Shell run = await RunAsync($"tar -czf ~/old README.md; {command}");
+        Shell run = await RunAsync(command);
 
         Assert.True(run.Code == 0, run.Output);
         Assert.Equal(
@@ -857,7 +862,7 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("deploy/deploy.sh AlarmEmail=a@example.com,b@example.com", "does not match")]
     [InlineData("deploy/deploy.sh Alarm=no AlarmEmail=a@example.com", "AlarmEmail does not work with Alarm=no")]
     [InlineData(
-        $"export {Deployed}; STACK_HAS+=' Alarm='; LACKS='cloudwatch:PutMetricAlarm None 0' deploy/deploy.sh",
+        $"export {Deployed}; STACK_HAS+=' Alarm=no'; LACKS='cloudwatch:PutMetricAlarm None 0' deploy/deploy.sh Alarm=yes",
         "Alarm=no needs none")]
     [InlineData("STACK_HAS=StackStatus=UPDATE_IN_PROGRESS deploy/deploy.sh", "the stack is still busy")]
     [InlineData("STACK_HAS=StackStatus=UPDATE_ROLLBACK_FAILED deploy/deploy.sh", "continue-update-rollback")]
@@ -872,7 +877,6 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("VCPUS=2.0 deploy/deploy.sh", "your quota is 2 vCPUs, of which 0 are in use. This cluster needs 3.")]
     [InlineData("deploy/deploy.sh CoreInstanceType=c8a.large", "three zones that offer c8a.large")]
     [InlineData("deploy/deploy.sh KeyPrefix=team/", "'KeyPrefix=team/' is not a setting")]
-    [InlineData($"{Deployed} deploy/deploy.sh UnprefixedObjects=", "'UnprefixedObjects=' is not a setting")]
     [InlineData("deploy/teardown.sh --all", "unexpected argument: --all")]
     [InlineData("PACKAGE_URL= deploy/ec2-userdata.sh", "Set PACKAGE_URL at the top of this script")]
     public async Task Invalid_input_changes_nothing_and_is_explained(string command, string reason)
@@ -962,8 +966,8 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("BUCKET=mine", Prefix)]
     [InlineData("BUCKET=mine STACK=jobnode-2", "jobnode/123456789012/eu-central-1/jobnode-2/")]
     [InlineData("BUCKET=mine AWS_REGION=us-east-1", "jobnode/123456789012/us-east-1/jobnode/")]
-    [InlineData($"export {Deployed}; {SameUserData}; STACK_HAS+=' KeyPrefix={Prefix}';", Prefix)]
-    [InlineData($"export {Deployed}; {SameUserData}; PACKAGE=README.md", Prefix)]
+    [InlineData(Deployed, Prefix)]
+    [InlineData($"{Deployed} PACKAGE=~/next", Prefix)]
     public async Task Packages_and_backups_go_under_a_prefix_that_no_other_stack_has(string stack, string prefix)
     {
         Shell run = await RunAsync($"{stack} deploy/deploy.sh");
@@ -983,48 +987,12 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [Theory]
-    [InlineData("deploy/deploy.sh WorkersMax=2")]
-    [InlineData("PACKAGE=deployed deploy/deploy.sh WorkersMax=2")]
-    public async Task A_stack_without_a_prefix_does_not_replace_its_nodes_to_get_one(string command)
-    {
-        Shell run = await RunAsync($"export {Deployed}; {SameUserData}; {command}");
-
-        Assert.True(run.Code == 0, run.Output);
-        Assert.DoesNotMatch(@"KeyPrefix=\S|UnprefixedObjects|/jobnode/package-", File.ReadAllText(Calls));
-    }
-
-    [Theory]
-    [InlineData("PACKAGE=README.md")]
-    [InlineData("BUCKET=another")]
-    public async Task A_stack_that_gets_its_prefix_keeps_the_objects_that_a_rollback_needs(string change)
-    {
-        Shell run = await RunAsync($"export {Deployed}; {SameUserData}; {change} deploy/deploy.sh CoreNodes=5");
-
-        Assert.True(run.Code == 0, run.Output);
-        string[] updates = [.. File.ReadAllLines(Calls).Where(call => call.Contains("cloudformation deploy"))];
-        Assert.DoesNotContain("KeyPrefix", updates[0]);
-        Assert.Matches("UnprefixedObjects=mine/package-[0-9a-f]{64},mine/userdata-[0-9a-f]{64}", updates[1]);
-        Assert.DoesNotMatch("delete-object|s3 (rm|mv)", File.ReadAllText(Calls));
-    }
-
-    [Theory]
-    [InlineData($"{NewStack} BUCKET=mine", $"{Prefix}package-$A {Prefix}package-$C {Prefix}userdata-$B", "package-$A")]
-    [InlineData(NewStack, $"{Prefix}package-$A", $"{Prefix}backup-jobnode-$T {Prefix}jobs.backup {Prefix}package-lock.json")]
+    [InlineData($"{InBucket} BUCKET=mine", $"{Prefix}package-$A {Prefix}package-$C {Prefix}userdata-$B", "package-$A")]
+    [InlineData(InBucket, $"{Prefix}package-$A", $"{Prefix}backup-jobnode-$T {Prefix}jobs.backup {Prefix}package-lock.json")]
     [InlineData("BUCKET=mine", $"{Prefix}package-$A", "package-$A userdata-$B backup-jobnode-$T")]
-    [InlineData(OldStack, $"package-$A userdata-$B {Prefix}package-$C", "package-$C backup-jobnode-$T")]
-    [InlineData($"{NewStack}' UnprefixedObjects='mine/package-$C,mine/userdata-$B", "package-$C userdata-$B", "package-$A")]
-    [InlineData($"{OldStack} OTHER_STACK=\"jobnode CREATE_COMPLETE $A $B None\"", "", "package-$A userdata-$B")]
-    [InlineData($"{OldStack} OTHER_STACK=\"b UPDATE_COMPLETE $C $B \"", "package-$A", "package-$C userdata-$B")]
-    [InlineData($"{OldStack} OTHER_STACK=\"b UPDATE_COMPLETE $A $B b/\"", "package-$A userdata-$B", "b/package-$A")]
-    [InlineData($"{OldStack} OTHER_STACK=\"b UPDATE_IN_PROGRESS $C $C b/\"", "", "package-$A userdata-$B")]
-    [InlineData($"{OldStack} DENIED='--region us-east-1'", $"{Prefix}package-$C", "package-$A")]
-    [InlineData($"{OldStack} DENIED=describe-regions", "", "package-$A")]
-    [InlineData($"{OldStack} DENIED=get-bucket-policy", "", "package-$A")]
-    [InlineData($"{OldStack} POLICY='\"Effect\":\"Allow\"'", "", "package-$A")]
-    [InlineData($"{OldStack} POLICY='\"Effect\":\"Deny\"'", "package-$A", "")]
-    [InlineData($"{NewStack} DENIED=list-object-versions", $"{Prefix}package-$A", "")]
-    [InlineData($"{NewStack} DENIED=--version-id", $"{Prefix}package-$A", "")]
-    public async Task In_a_bucket_of_the_user_tearing_down_deletes_only_uploads_that_no_other_stack_needs(
+    [InlineData($"{InBucket} DENIED=list-object-versions", $"{Prefix}package-$A", "")]
+    [InlineData($"{InBucket} DENIED=--version-id", $"{Prefix}package-$A", "")]
+    public async Task In_a_bucket_of_the_user_tearing_down_deletes_only_the_uploads_of_the_stack(
         string account, string deleted, string kept)
     {
         const string Foreign = "package-lock.json package-archive/app.zip userdata-export.csv package-$A.sig old/package-$A "
@@ -1035,13 +1003,11 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [Theory]
-    [InlineData(NewStack, $"{Prefix}package-$A {Prefix}backup-jobnode-$T {Prefix}jobs.backup", "")]
-    [InlineData(OldStack, "package-$A package-$C userdata-$B backup-jobnode-$T", "")]
-    [InlineData("", $"package-$A backup-jobnode-$T {Prefix}backup-jobnode-$T", "")]
+    [InlineData(InBucket, $"{Prefix}package-$A {Prefix}backup-jobnode-$T {Prefix}jobs.backup", "")]
+    [InlineData("", $"{Prefix}backup-jobnode-$T", "")]
+    [InlineData(InBucket, $"{Prefix}package-$A", "package-$A userdata-$B backup-jobnode-$T")]
     [InlineData("", "", "notes.txt package-lock.json backup-jobnode-2-$T")]
-    [InlineData(NewStack, $"{Prefix}package-$A", "jobnode/123456789012/eu-central-1/Jobnode/package-$A")]
-    [InlineData($"{OldStack} OTHER_STACK=\"b CREATE_COMPLETE $C $B None\"", "package-$A backup-jobnode-$T", "userdata-$B")]
-    [InlineData($"{OldStack} OTHER_STACK=\"jobnode CREATE_COMPLETE $C $C None\"", "package-$A", "package-$B backup-jobnode-$T")]
+    [InlineData(InBucket, $"{Prefix}package-$A", "jobnode/123456789012/eu-central-1/Jobnode/package-$A")]
     public async Task The_bucket_of_a_stack_is_removed_with_its_backups_unless_it_holds_other_files(
         string account, string deleted, string kept)
     {
@@ -1055,7 +1021,7 @@ public sealed class Ec2Tests : IDisposable
     public async Task Tearing_down_deletes_every_version_of_an_upload()
     {
         Shell run = await RunAsync($"{Names}; printf '%s\\n' mine/{Prefix}package-$A\\ v{{1,2}} >~/objects; "
-            + $"{NewStack} deploy/teardown.sh --yes");
+            + $"{InBucket} deploy/teardown.sh --yes");
 
         Assert.True(run.Code == 0, run.Output);
         Assert.Empty(File.ReadAllLines($"{_directory}/objects"));
@@ -1085,6 +1051,17 @@ public sealed class Ec2Tests : IDisposable
         + $"ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc:{encoding} -subj '/CN={name}' -keyout ~/key -out ~/node.pem; "
         + "cp ~/node.pem ~/ca.pem; cp ~/key ~/node-key.pem";
 
+    /// <summary>Runs deploy.sh after some shell code, and checks that it fails with advice, having only read.</summary>
+    private async Task AssertRefusedAsync(string prelude, string advice)
+    {
+        Shell run = await RunAsync($"{prelude} deploy/deploy.sh DrainTarget=5m");
+
+        Assert.True(run.Code == 1, run.Output);
+        Assert.Contains(advice, run.Output);
+        Assert.All(
+            File.ReadAllLines(Calls), call => Assert.Matches(@"^aws (\S+ (describe|get|list|simulate)-|s3 cp .* -$)", call));
+    }
+
     /// <summary>Fills a bucket with two lists of keys, and checks that a teardown leaves exactly the second.</summary>
     private async Task<Shell> TearDownAsync(string account, string bucket, string deleted, string kept)
     {
@@ -1107,14 +1084,22 @@ public sealed class Ec2Tests : IDisposable
             .Select(change => change.Value.Replace("fetch_secrets", "push")),
     ];
 
-    private void CreatePackage(string name, byte elfMachine)
+    /// <summary>Creates a package with an ELF header and the title of a man page. Those before 0.20 name no version.</summary>
+    private void CreatePackage(string name, string? version, byte elfMachine = 62)
     {
+        using var page = new MemoryStream();
+        using (var text = new StreamWriter(new GZipStream(page, CompressionLevel.Fastest, leaveOpen: true)))
+        {
+            text.WriteLine(version is null ? ".TH JOBNODE 1" : $".TH JOBNODE 1 \"\" \"jobnode {version}+abc\"");
+        }
+
+        page.Position = 0;
         using var archive = new TarWriter(new GZipStream(File.Create(Path.Combine(_directory, name)), CompressionLevel.Fastest));
         archive.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, "usr/bin/jobnode")
         {
             DataStream = new MemoryStream([.. new byte[18], elfMachine, 0]),
         });
-        archive.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, "usr/lib/jobnode/ec2-backup"));
+        archive.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, "usr/share/man/man1/jobnode.1.gz") { DataStream = page });
     }
 
     private void CreateStub(string name, string script)
