@@ -2,23 +2,50 @@ using System.Diagnostics;
 
 namespace JobNode.Harness;
 
-internal static class Subprocess
+/// <summary>A program that has run to its end.</summary>
+internal sealed record Subprocess(int Code, string Output, string Errors)
 {
     /// <summary>Runs a program and returns its standard output. Throws if it exits with a nonzero code.</summary>
     public static async Task<string> RunAsync(string program, params string[] arguments)
     {
-        var startInfo = new ProcessStartInfo(program, arguments)
+        Subprocess run = await TryAsync(program, arguments);
+        return run.Code == 0
+            ? run.Output.Trim()
+            : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {run.Errors}");
+    }
+
+    /// <exception cref="TimeoutException">The program has been killed, with its children.</exception>
+    public static async Task<Subprocess> TryAsync(
+        string program,
+        string[] arguments,
+        string? directory = null,
+        IEnumerable<(string Name, string Value)>? variables = null,
+        TimeSpan? timeout = null)
+    {
+        var start = new ProcessStartInfo(program, arguments)
         {
-            UseShellExecute = false,
+            WorkingDirectory = directory,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        using Process process = Process.Start(startInfo)!;
+        foreach ((string name, string value) in variables ?? [])
+        {
+            start.Environment[name] = value;
+        }
+
+        using Process process = Process.Start(start)!;
+        Task<string> output = process.StandardOutput.ReadToEndAsync();
         Task<string> errors = process.StandardError.ReadToEndAsync();
-        string output = await process.StandardOutput.ReadToEndAsync();
-        await process.WaitForExitAsync();
-        return process.ExitCode == 0
-            ? output.Trim()
-            : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {await errors}");
+        try
+        {
+            await Task.WhenAll(process.WaitForExitAsync(), output, errors).WaitAsync(timeout ?? Timeout.InfiniteTimeSpan);
+        }
+        catch (TimeoutException)
+        {
+            process.Kill(entireProcessTree: true);
+            throw;
+        }
+
+        return new Subprocess(process.ExitCode, await output, await errors);
     }
 }

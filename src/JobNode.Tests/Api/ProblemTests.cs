@@ -7,6 +7,7 @@ using JobNode.Storage;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Testing;
 
 namespace JobNode.Tests.Api;
 
@@ -54,7 +55,7 @@ public sealed class ProblemTests
     [Fact]
     public async Task Only_server_errors_are_logged_and_control_characters_in_the_path_are_escaped()
     {
-        var log = new RecordedLog();
+        var log = new FakeLogCollector();
         await HandleAsync(RequestBody.Truncated("Unexpected end of request content."));
         await HandleAsync(new OperationCanceledException());
         Assert.Empty(log.Lines);

@@ -5,6 +5,7 @@ using JobNode.Cli;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Output;
 using JobNode.Client.Api;
+using JobNode.Harness;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 
@@ -286,10 +287,7 @@ public sealed class ClientVerbTests
         Needs.Unix();
         using var directory = TempPath.CreateDirectory();
         await using FakeNode node = await FakeNode.StartAsync(_ => FakeNode.BackupOf("results"));
-        using (var make = System.Diagnostics.Process.Start("mkfifo", $"{directory}/pipe"))
-        {
-            await make.WaitForExitAsync();
-        }
+        await Subprocess.RunAsync("mkfifo", $"{directory}/pipe");
 
         Task<string> read = Task.Run(() => File.ReadAllText($"{directory}/pipe"));
         CliRun run = await node.RunAsync($"backup {directory}/pipe");

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net.Http.Json;
 using System.Security.Cryptography;
 using System.Xml.Linq;
@@ -39,21 +38,16 @@ public sealed class ClientTests
     public async Task The_clients_get_every_result_exactly_once_although_nodes_are_killed(string program)
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
-        using var client = Process.Start(new ProcessStartInfo("bash", ["-c", $"{program} {cluster.Api(0)} 2>&1"])
-        {
-            WorkingDirectory = Repository.PathOf("."),
-            RedirectStandardOutput = true,
-        })!;
-        Task<string> output = client.StandardOutput.ReadToEndAsync();
+        Task<Subprocess> client = Subprocess.TryAsync("bash", ["-c", $"{program} {cluster.Api(0)} 2>&1"], Repository.PathOf("."));
         using var http = new HttpClient();
         await Wait.UntilAsync(
-            async () => client.HasExited
+            async () => client.IsCompleted
                 || (await http.GetFromJsonAsync($"http://{cluster.Api(1)}/status", ApiJson.Default.ClusterStatus))!
                     .Queue.Completed >= 100,
             () => "100 jobs are completed");
 
         cluster.Kill(0);
-        string printed = await output.WaitAsync(TimeSpan.FromMinutes(4));
+        string printed = (await client.WaitAsync(TimeSpan.FromMinutes(4))).Output;
         Assert.True(printed == "1000 jobs, 1000 correct results\n", printed);
     }
 

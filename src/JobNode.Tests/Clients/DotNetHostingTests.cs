@@ -5,6 +5,7 @@ using JobNode.Tests.Support;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Options;
 
 namespace JobNode.Tests.Clients;
@@ -65,7 +66,7 @@ public sealed class DotNetHostingTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task A_failure_of_a_handler_is_logged_with_its_exception_and_traced()
     {
-        var log = new RecordingLogger();
+        var log = new FakeLogger<JobNodeClient>();
         var activities = new ConcurrentQueue<Activity>();
         using var listener = new ActivityListener
         {
@@ -85,7 +86,7 @@ public sealed class DotNetHostingTests(OneNode node) : IClassFixture<OneNode>
 
         Assert.Contains(
             ("the handler failed for a on delivery 1, so it is delivered again in 1 s. InvalidDataException: No room.", error),
-            log.Entries);
+            log.Collector.GetSnapshot().Select(record => (record.Message, record.Exception)));
         Assert.Equal(
             ["enqueue Unset", "process Error", "process Unset"],
             activities.Where(activity => _batch.Equals(activity.GetTagItem("messaging.destination.name")))
@@ -109,19 +110,5 @@ public sealed class DotNetHostingTests(OneNode node) : IClassFixture<OneNode>
             count();
             return base.SendAsync(request, cancellationToken);
         }
-    }
-
-    private sealed class RecordingLogger : ILogger<JobNodeClient>
-    {
-        public ConcurrentQueue<(string, Exception?)> Entries { get; } = new();
-
-        public IDisposable? BeginScope<TState>(TState state)
-            where TState : notnull => null;
-
-        public bool IsEnabled(LogLevel logLevel) => true;
-
-        public void Log<TState>(
-            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-            Entries.Enqueue((formatter(state, exception), exception));
     }
 }

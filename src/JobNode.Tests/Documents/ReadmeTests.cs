@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using JobNode.Harness;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Documents;
@@ -13,23 +13,9 @@ public sealed class ReadmeTests
         Needs.Linux();
         Needs.Binary();
         string ports = Random.Shared.Next(11, 20).ToString();
-        using Process script = Process.Start(new ProcessStartInfo(
-            "bash", [Repository.PathOf("scripts/rehearsals/first-five-minutes.sh"), ports])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
-        Task<string> output = script.StandardOutput.ReadToEndAsync();
-        Task<string> errors = script.StandardError.ReadToEndAsync();
-        try
-        {
-            await script.WaitForExitAsync().WaitAsync(TimeSpan.FromMinutes(4));
-        }
-        finally
-        {
-            script.Kill(entireProcessTree: true);
-        }
+        Subprocess script = await Subprocess.TryAsync(
+            "bash", [Repository.PathOf("scripts/rehearsals/first-five-minutes.sh"), ports], timeout: TimeSpan.FromMinutes(4));
 
-        Assert.True(script.ExitCode == 0, $"{await output}\n{await errors}");
+        Assert.True(script.Code == 0, $"{script.Output}\n{script.Errors}");
     }
 }

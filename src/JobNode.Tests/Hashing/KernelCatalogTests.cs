@@ -6,6 +6,7 @@ using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Kernels.Generated;
 using JobNode.Hosting;
 using JobNode.Tests.Support;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Hashing;
@@ -201,8 +202,8 @@ public sealed unsafe partial class KernelCatalogTests
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, wrong], []);
         Assert.Equal(1, kernel.MessagePlanOf(HashFunction.Sha512).Lanes);
 
-        using var log = new RecordedLog();
-        NodeHost.WarnOfDisabledKernels(kernel, log);
+        var log = new FakeLogCollector();
+        NodeHost.WarnOfDisabledKernels(kernel, new FakeLogger(log));
         Assert.StartsWith(
             "The hash kernel avx2 is disabled: lane 3 of 4 was wrong after 1 steps of SHA-512. This node uses scalar",
             Assert.Single(log.Lines));

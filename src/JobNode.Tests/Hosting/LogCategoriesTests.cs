@@ -6,6 +6,7 @@ using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Testing;
 
 namespace JobNode.Tests.Hosting;
 
@@ -43,13 +44,14 @@ public sealed partial class LogCategoriesTests
     [Fact]
     public void Injected_loggers_use_the_pinned_category()
     {
-        var log = new RecordedLog();
+        var log = new FakeLogCollector();
         using ServiceProvider services = new ServiceCollection()
-            .AddLogging(logging => logging.AddNodeLogging(new NodeOptions { DataDirectory = "" }).AddProvider(log))
+            .AddLogging(logging => logging.AddNodeLogging(new NodeOptions { DataDirectory = "" }))
+            .AddSingleton<ILoggerProvider>(new FakeLoggerProvider(log))
             .BuildServiceProvider();
-        services.GetRequiredService<ILogger<ClusterJoiner>>();
+        services.GetRequiredService<ILogger<ClusterJoiner>>().Log(LogLevel.Warning, 1, "a", null, (text, _) => text);
 
-        Assert.Equal(["JobNode.Cluster.Formation"], log.Categories);
+        Assert.Equal("JobNode.Cluster.Formation", Assert.Single(log.GetSnapshot()).Category);
     }
 
     [GeneratedRegex(@"\{(?<name>\w+)")]

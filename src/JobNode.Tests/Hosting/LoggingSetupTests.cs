@@ -6,6 +6,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Logging.Console;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Options;
 
 namespace JobNode.Tests.Hosting;
@@ -43,8 +44,8 @@ public sealed class LoggingSetupTests
     [Fact]
     public void A_message_cannot_steer_the_log()
     {
-        using var log = new RecordedLog();
-        using ILoggerFactory factory = LoggerFactory.Create(logging => logging.AddProvider(log));
+        var log = new FakeLogCollector();
+        using ILoggerFactory factory = LoggerFactory.Create(logging => logging.AddProvider(new FakeLoggerProvider(log)));
         new PinnedLogger<LoggingSetupTests>(factory).Log(LogLevel.Warning, 1, "a\u202Eb\nc\e[2J", null, (text, _) => text);
         Assert.Equal(["a\uFFFDb c\uFFFD[2J"], log.Lines);
     }

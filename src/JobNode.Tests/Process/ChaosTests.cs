@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using JobNode.Harness;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
@@ -133,14 +133,7 @@ public sealed class ChaosTests(ITestOutputHelper output)
     private static async Task<(int ExitCode, string Output)> RunAsync(string command)
     {
         Needs.Linux();
-        using var process = Process.Start(new ProcessStartInfo("bash", ["-c", command])
-        {
-            WorkingDirectory = Repository.PathOf("."),
-            UseShellExecute = false,
-            RedirectStandardOutput = true,
-        })!;
-        string text = await process.StandardOutput.ReadToEndAsync();
-        await process.WaitForExitAsync();
-        return (process.ExitCode, text);
+        Subprocess run = await Subprocess.TryAsync("bash", ["-c", command], Repository.PathOf("."));
+        return (run.Code, run.Output + run.Errors);
     }
 }

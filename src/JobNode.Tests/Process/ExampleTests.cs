@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using System.Text;
+using JobNode.Harness;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
 
@@ -119,15 +119,7 @@ public sealed class ExampleTests
     private static async Task<(string Output, string Errors)> RunAsync(string program, params string[] arguments)
     {
         Needs.Unix();
-        string interpreter = Needs.Program("python3");
-        using var python = Process.Start(new ProcessStartInfo(interpreter, [Repository.PathOf(program), .. arguments])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
-        Task<string> errors = python.StandardError.ReadToEndAsync();
-        string output = await python.StandardOutput.ReadToEndAsync();
-        await python.WaitForExitAsync();
-        return (output, await errors);
+        Subprocess python = await Subprocess.TryAsync(Needs.Program("python3"), [Repository.PathOf(program), .. arguments]);
+        return (python.Output, python.Errors);
     }
 }

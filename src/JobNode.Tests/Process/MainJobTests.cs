@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text.Json;
 using JobNode.Api;
@@ -59,20 +58,9 @@ public sealed class MainJobTests : IDisposable
             () => $"{_expected.Count} results arrive, not {pulled.Count}");
         Assert.Equal(_expected, pulled.ToDictionary(job => job.Id, job => job.Result));
 
-        var start = new ProcessStartInfo(binary, ["batches", "--node", survivors[0].Authority])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        foreach ((string name, string value) in variables)
-        {
-            start.Environment[name] = value;
-        }
-
-        using Process cli = Process.Start(start)!;
-        string errors = await cli.StandardError.ReadToEndAsync();
-        await cli.WaitForExitAsync();
-        Assert.True(cli.ExitCode == 0, errors);
+        Subprocess cli = await Subprocess.TryAsync(
+            binary, ["batches", "--node", survivors[0].Authority], variables: variables.Select(pair => (pair.Key, pair.Value)));
+        Assert.True(cli.Code == 0, cli.Errors);
     }
 
     private async Task EnqueueAtEachAsync(IEnumerable<Uri> nodes, int iterations)

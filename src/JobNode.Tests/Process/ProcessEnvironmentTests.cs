@@ -145,11 +145,8 @@ public sealed class ProcessEnvironmentTests : IDisposable
         }
     }
 
-    private static async Task KillAsync(string signal, int process)
-    {
-        using var kill = Process.Start("bash", ["-c", $"kill -{signal} {process}"]);
-        await kill.WaitForExitAsync();
-    }
+    private static Task<Subprocess> KillAsync(string signal, int process) =>
+        Subprocess.TryAsync("bash", ["-c", $"kill -{signal} {process}"]);
 
     private Process Start(string command)
     {

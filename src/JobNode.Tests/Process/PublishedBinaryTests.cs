@@ -62,12 +62,10 @@ public sealed class PublishedBinaryTests
         using var folder = TempPath.CreateDirectory();
         string command = $"cd {folder} && chmod 755 . && cp {binary} . && mkdir data && echo 0123456789abcdef >data/node-id && "
             + $"setpriv --reuid=65534 --regid=65534 --clear-groups ./jobnode check {folder}/data 2>&1";
-        using var check = Process.Start(new ProcessStartInfo("bash", ["-c", command]) { RedirectStandardOutput = true })!;
-        string output = await check.StandardOutput.ReadToEndAsync();
-        await check.WaitForExitAsync();
+        Subprocess check = await Subprocess.TryAsync("bash", ["-c", command]);
         Assert.Matches(
             $@"^jobnode: {folder}/data belongs to root, but jobnode is running as \w+\. .*: chown -R \w+ {folder}/data\n$",
-            output);
+            check.Output);
     }
 
     [Fact]

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using JobNode.Harness;
 using JobNode.Tests.Support;
 
@@ -12,12 +11,7 @@ public sealed class SmokeTests
     {
         string[] arguments =
             [Repository.PathOf("scripts/smoke.sh"), Needs.Binary(), .. FreePorts.Take(2).Select(port => $"{port}")];
-        using Process script = Process.Start(new ProcessStartInfo("bash", ["-c", "bash \"$0\" \"$@\" 2>&1", .. arguments])
-        {
-            RedirectStandardOutput = true,
-        })!;
-        string output = await script.StandardOutput.ReadToEndAsync();
-        await script.WaitForExitAsync();
-        Assert.True(script.ExitCode == 0, output);
+        Subprocess script = await Subprocess.TryAsync("bash", arguments);
+        Assert.True(script.Code == 0, script.Output + script.Errors);
     }
 }

@@ -3,10 +3,11 @@ using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Testing;
 
 namespace JobNode.Tests.Runtime;
 
-public sealed class ObserverLoopTests : IDisposable
+public sealed class ObserverLoopTests
 {
     /// <summary>These can retry a failed round, so they run in the <see cref="ObserverLoop"/>.</summary>
     private static readonly string[] Observers =
@@ -28,12 +29,10 @@ public sealed class ObserverLoopTests : IDisposable
     private static readonly string[] SelfContained = ["EtaService"];
 
     private readonly ManualClock _clock = new();
-    private readonly RecordedLog _log = new();
+    private readonly FakeLogCollector _log = new();
     private readonly ObserverLoop _loop;
 
     public ObserverLoopTests() => _loop = new ObserverLoop(_clock, _log.For<ObserverLoop>());
-
-    public void Dispose() => _log.Dispose();
 
     [Fact]
     public void Every_background_service_is_either_essential_or_an_observer()
@@ -87,7 +86,7 @@ public sealed class ObserverLoopTests : IDisposable
         Assert.Single(_log.Lines);
         _clock.Advance(ObserverLoop.LogInterval);
         await FailOnceAsync();
-        Assert.Equal(2, _log.Lines.Count);
+        Assert.Equal(2, _log.Lines.Length);
 
         await _loop.RunOnceAsync("count", _ => Task.CompletedTask, CancellationToken.None);
         Assert.Empty(_loop.Warnings);

@@ -18,6 +18,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Testing;
 
 namespace JobNode.Tests.Scheduler;
 
@@ -66,8 +67,8 @@ public sealed class SchedulerServiceTests
 
         // The scheduler refuses runners until its loop runs. An election does not wait for that, and nor does a finished job.
         await cluster.StartIdleAsync();
-        var log = new RecordedLog();
-        cluster.Get<ILoggerFactory>(0).AddProvider(log);
+        var log = new FakeLogCollector();
+        cluster.Get<ILoggerFactory>(0).AddProvider(new FakeLoggerProvider(log));
         Assert.True(JobId.TryParse(await cluster.EnqueueAsync(0, iterations: 1), out JobId id));
         var late = new FromRunner
         {

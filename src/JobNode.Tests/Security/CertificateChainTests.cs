@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Support;
+using Microsoft.Extensions.Logging.Testing;
 
 namespace JobNode.Tests.Security;
 
@@ -45,7 +46,7 @@ public sealed class CertificateChainTests : IDisposable
         options = ca is null ? options with { ApiTls = files } : options with { ClusterTls = files };
 
         var certificates = new Certificates(
-            options, new PeerAuthFailures(TimeProvider.System), TimeProvider.System, new RecordedLog().For<Certificates>());
+            options, new PeerAuthFailures(TimeProvider.System), TimeProvider.System, new FakeLogger<Certificates>());
 
         DateTime end = (certificates.ClusterExpiry ?? certificates.ApiExpiry)!.Value;
         Assert.Equal(days, Math.Round((end - _now.UtcDateTime).TotalDays));

@@ -10,6 +10,7 @@ using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Security;
@@ -20,7 +21,7 @@ public sealed class CertificateTests : IDisposable
     private readonly CertificateFolder _cluster = new();
     private readonly CertificateFolder _foreign = new("another CA");
     private readonly FakeTimeProvider _time = new();
-    private readonly RecordedLog _log = new();
+    private readonly FakeLogCollector _log = new();
     private readonly PeerAuthFailures _authFailures = new(TimeProvider.System);
 
     [Fact]
@@ -90,7 +91,7 @@ public sealed class CertificateTests : IDisposable
         _cluster.Make("a");
         _time.Advance(TimeSpan.FromSeconds(2));
         Assert.NotEqual(first, await GetSerialNumberAsync(node));
-        Assert.Contains("Reloaded the changed API certificate", _log.Lines.Last());
+        Assert.Contains("Reloaded the changed API certificate", _log.Lines[^1]);
     }
 
     [Fact]

@@ -2,6 +2,7 @@ using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Support;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Security;
@@ -113,7 +114,7 @@ public sealed class CredentialStatusTests : IDisposable
 
     private CredentialStatus Open(NodeOptions options)
     {
-        var log = new RecordedLog();
+        var log = new FakeLogCollector();
         var failures = new PeerAuthFailures(_time);
         return new CredentialStatus(
             new ApiTokenFile(options, _time, log.For<ApiTokenFile>()),

@@ -9,6 +9,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Testing;
 
 namespace JobNode.Tests.Security;
 
@@ -18,7 +19,7 @@ public sealed class PeerAuthFailuresTests : IDisposable
     private readonly CertificateFolder _cluster = new();
     private readonly CertificateFolder _foreign = new("another CA");
     private readonly PeerAuthFailures _authFailures = new(TimeProvider.System);
-    private readonly RecordedLog _log = new();
+    private readonly FakeLogCollector _log = new();
 
     [Fact]
     public Task A_different_join_token() => AssertReasonAsync(
@@ -131,7 +132,7 @@ public sealed class PeerAuthFailuresTests : IDisposable
     private async Task<WebApplication> StartAsync(NodeOptions options)
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders().AddProvider(_log).SetMinimumLevel(LogLevel.Error);
+        builder.Logging.ClearProviders().AddProvider(new FakeLoggerProvider(_log)).SetMinimumLevel(LogLevel.Error);
         (Certificates certificates, JoinToken token) = CredentialsOf(options);
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0, port =>
         {

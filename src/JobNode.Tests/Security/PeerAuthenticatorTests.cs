@@ -8,6 +8,7 @@ using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Security;
@@ -20,7 +21,7 @@ public sealed class PeerAuthenticatorTests : IDisposable
 
     private readonly CertificateFolder _cluster = new();
     private readonly FakeTimeProvider _time = new();
-    private readonly RecordedLog _log = new();
+    private readonly FakeLogCollector _log = new();
 
     /// <summary>The path and headers of every request received.</summary>
     private readonly ConcurrentQueue<string> _received = new();

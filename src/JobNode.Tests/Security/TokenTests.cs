@@ -14,6 +14,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Security;
@@ -23,7 +24,7 @@ public sealed class TokenTests : IDisposable
     private readonly TempPath _file = TempPath.CreateFile();
     private readonly TempPath _data = TempPath.CreateDirectory();
     private readonly FakeTimeProvider _time = new();
-    private readonly RecordedLog _log = new();
+    private readonly FakeLogCollector _log = new();
     private readonly PeerAuthFailures _authFailures = new(TimeProvider.System);
 
     [Theory]
@@ -116,10 +117,7 @@ public sealed class TokenTests : IDisposable
         using var next = TempPath.CreateFile();
         await File.WriteAllTextAsync(next, "the-other-of-the-tokens pull");
         File.SetLastWriteTimeUtc(next, File.GetLastWriteTimeUtc(_file));
-        using (var replace = System.Diagnostics.Process.Start("bash", ["-c", $"{command} {next} {_file}"]))
-        {
-            await replace.WaitForExitAsync();
-        }
+        await Subprocess.RunAsync("bash", "-c", $"{command} {next} {_file}");
 
         _time.Advance(TimeSpan.FromSeconds(2));
         Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/read", "the-other-of-the-tokens")).StatusCode);

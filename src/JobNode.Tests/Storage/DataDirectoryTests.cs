@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using JobNode.Harness;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
 using JobNode.Platform;
@@ -11,15 +11,12 @@ namespace JobNode.Tests.Storage;
 public sealed class DataDirectoryTests
 {
     [Fact]
-    public void A_pipe_in_place_of_a_file_is_rejected_without_blocking()
+    public async Task A_pipe_in_place_of_a_file_is_rejected_without_blocking()
     {
         Needs.Unix();
         using var directory = TempPath.CreateDirectory();
         string pipe = Path.Combine(directory, "node-id");
-        using (var make = System.Diagnostics.Process.Start(new ProcessStartInfo("mkfifo", [pipe]))!)
-        {
-            make.WaitForExit();
-        }
+        await Subprocess.RunAsync("mkfifo", pipe);
 
         Assert.Contains(pipe, Assert.Throws<IOException>(() => new DataDirectory(directory)).Message, StringComparison.Ordinal);
     }

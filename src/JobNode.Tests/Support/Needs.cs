@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using JobNode.Harness;
 
 namespace JobNode.Tests.Support;
 
@@ -84,9 +84,7 @@ internal static class Needs
     public static void Namespaces(params string[] flags)
     {
         Linux();
-        using var unshare = Process.Start(
-            new ProcessStartInfo(Program("unshare"), [.. flags, "true"]) { RedirectStandardError = true })!;
-        unshare.WaitForExit();
-        That(unshare.ExitCode == 0, "root and Linux namespaces");
+        Subprocess unshare = Subprocess.TryAsync(Program("unshare"), [.. flags, "true"]).GetAwaiter().GetResult();
+        That(unshare.Code == 0, "root and Linux namespaces");
     }
 }

@@ -1,10 +1,10 @@
-using System.Diagnostics;
 using System.Net.Http.Json;
 using System.Text.Json;
 using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Forwarding;
+using JobNode.Harness;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
@@ -95,18 +95,9 @@ public sealed class OneNode : IAsyncLifetime
 
     internal static async Task<string> CurlAsync(params string[] arguments)
     {
-        var start = new ProcessStartInfo(Needs.Program("curl"), ["-sS", "--max-time", "240", .. arguments])
-        {
-            UseShellExecute = false,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        using var curl = System.Diagnostics.Process.Start(start)!;
-        Task<string> error = curl.StandardError.ReadToEndAsync();
-        string text = await curl.StandardOutput.ReadToEndAsync();
-        await curl.WaitForExitAsync();
-        Assert.True(curl.ExitCode == 0, $"curl ended with {curl.ExitCode}: {await error}{text}");
-        return text;
+        Subprocess curl = await Subprocess.TryAsync(Needs.Program("curl"), ["-sS", "--max-time", "240", .. arguments]);
+        Assert.True(curl.Code == 0, $"curl ended with {curl.Code}: {curl.Errors}{curl.Output}");
+        return curl.Output;
     }
 
     private async Task<HttpResponseMessage> PostAsync(string path, string? key, string body)

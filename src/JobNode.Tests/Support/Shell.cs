@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using JobNode.Harness;
 
 namespace JobNode.Tests.Support;
 
@@ -17,19 +17,8 @@ internal sealed record Shell(int Code, string Output)
     public static async Task<Shell> TryAsync(string script, params (string Name, string Value)[] variables)
     {
         Needs.Linux();
-        var start = new ProcessStartInfo("timeout", ["-s", "KILL", "300", "bash", "-euc", $"exec 2>&1 </dev/null\n{script}"])
-        {
-            RedirectStandardOutput = true,
-            WorkingDirectory = Repository.PathOf("."),
-        };
-        foreach ((string name, string value) in variables)
-        {
-            start.Environment[name] = value;
-        }
-
-        using Process process = Process.Start(start)!;
-        string output = await process.StandardOutput.ReadToEndAsync();
-        await process.WaitForExitAsync();
-        return new Shell(process.ExitCode, output);
+        string[] arguments = ["-s", "KILL", "300", "bash", "-euc", $"exec 2>&1 </dev/null\n{script}"];
+        Subprocess run = await Subprocess.TryAsync("timeout", arguments, Repository.PathOf("."), variables);
+        return new Shell(run.Code, run.Output);
     }
 }

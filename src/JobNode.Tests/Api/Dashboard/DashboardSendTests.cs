@@ -1,10 +1,11 @@
-using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
+using JobNode.Harness;
 using JobNode.Settings.Text;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
+
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api.Dashboard;
@@ -369,10 +370,8 @@ public sealed class DashboardSendTests
 
     private static async Task RunAsync(UploadDirectory folder, string program, params string[] arguments)
     {
-        using var child = System.Diagnostics.Process.Start(
-            new ProcessStartInfo(program, arguments) { WorkingDirectory = folder.Root })!;
-        await child.WaitForExitAsync();
-        Assert.Equal(0, child.ExitCode);
+        Subprocess run = await Subprocess.TryAsync(program, arguments, folder.Root);
+        Assert.True(run.Code == 0, run.Output + run.Errors);
     }
 
     private static async Task SendAsync(OpenPage open, string path, string hash = "sha512")

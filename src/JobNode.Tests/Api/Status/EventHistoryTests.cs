@@ -2,6 +2,7 @@ using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Support;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api.Status;
@@ -11,7 +12,7 @@ public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
     private const long MinuteMs = 60_000;
 
     private readonly FakeTimeProvider _time = new(new DateTimeOffset(2026, 12, 21, 8, 0, 0, TimeSpan.Zero));
-    private readonly RecordedLog _log = new();
+    private readonly FakeLogCollector _log = new();
     private readonly DataDirectory _directory = new(Directory.CreateTempSubdirectory("jobnode").FullName);
 
     private long NowMs => _time.GetUtcNow().ToUnixTimeMilliseconds();
@@ -182,7 +183,7 @@ public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
         Add(history, Event(0, "", "a has started"));
         history.Save();
 
-        Assert.Equal(content.Length == 0 ? 0 : 1, _log.Lines.Count);
+        Assert.Equal(content.Length == 0 ? 0 : 1, _log.Lines.Length);
         Assert.Equal(["a has started"], TextsOf(Open()));
     }
 

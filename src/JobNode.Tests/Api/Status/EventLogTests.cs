@@ -1,6 +1,7 @@
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Testing;
 
 namespace JobNode.Tests.Api.Status;
 
@@ -14,7 +15,7 @@ public sealed class EventLogTests
         await cluster.StartAsync();
         int lost = await cluster.WaitForLeaderAsync();
         await cluster.UntilHealthyAsync();
-        RecordedLog[] logs = [.. cluster.Running.Where(node => node != lost).Select(node => Record(cluster, node))];
+        FakeLogCollector[] logs = [.. cluster.Running.Where(node => node != lost).Select(node => Record(cluster, node))];
         string name = cluster.OptionsOf(lost).Listen.ToString();
 
         await cluster.StopAsync(lost);
@@ -28,7 +29,7 @@ public sealed class EventLogTests
         Assert.All(logs.Select(Leaders), lines => Assert.DoesNotContain(lines.Zip(lines[1..]), two => two.First == two.Second));
         Assert.All(logs, log => Assert.Single(log.Lines, line => line == $"{name} is unreachable"));
 
-        static string[] Leaders(RecordedLog log) =>
+        static string[] Leaders(FakeLogCollector log) =>
             [.. log.Lines.Where(line => line.EndsWith("is the leader now", StringComparison.Ordinal))];
     }
 
@@ -39,7 +40,7 @@ public sealed class EventLogTests
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1), cluster.StartAsync(2));
         await cluster.UntilVotersAsync(0, 1, 2);
         await cluster.UntilHealthyAsync();
-        RecordedLog[] logs = [.. cluster.Running.Select(node => Record(cluster, node))];
+        FakeLogCollector[] logs = [.. cluster.Running.Select(node => Record(cluster, node))];
         string name = cluster.OptionsOf(3).Listen.ToString();
 
         await cluster.StartAsync(3);
@@ -57,7 +58,7 @@ public sealed class EventLogTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        RecordedLog log = Record(cluster, 0);
+        FakeLogCollector log = Record(cluster, 0);
 
         await cluster.Http.PutAsync(cluster.Api(0, "/enqueue?iterations=3&batch=photos"), new StringContent("x"));
         await cluster.Http.DeleteAsync(cluster.Api(0, "/batches/photos"));
@@ -67,10 +68,10 @@ public sealed class EventLogTests
         Assert.Contains("127.0.0.1 started a backup", log.Lines);
     }
 
-    private static RecordedLog Record(ClusterUnderTest cluster, int node)
+    private static FakeLogCollector Record(ClusterUnderTest cluster, int node)
     {
-        var log = new RecordedLog();
-        cluster.Get<ILoggerFactory>(node).AddProvider(log);
+        var log = new FakeLogCollector();
+        cluster.Get<ILoggerFactory>(node).AddProvider(new FakeLoggerProvider(log));
         return log;
     }
 }
