@@ -40,6 +40,21 @@ public sealed class PeerAuthFailuresTests : IDisposable
         With(_cluster.Make("a")), With(_foreign.Make("x")), "its certificate (CN=x, issued by CN=another CA) was not signed");
 
     [Fact]
+    public async Task Another_CA_is_recognized_even_if_its_name_fills_the_reason()
+    {
+        using var foreign = new CertificateFolder(new string('a', PeerAuthFailures.MaxReasonLength));
+        await AssertReasonAsync(With(_cluster.Make("a")), With(foreign.Make("x")), "its certificate (CN=x");
+        Assert.True(_authFailures.HasOtherCa(_authFailures.Current.Keys.Single()));
+    }
+
+    [Fact]
+    public void A_reason_that_only_quotes_the_words_about_another_CA_is_no_evidence_of_one()
+    {
+        _authFailures.Record("10.0.0.2:5001", "it has halted. Its certificate was not signed by the cluster's CA.");
+        Assert.False(_authFailures.HasOtherCa("10.0.0.2:5001"));
+    }
+
+    [Fact]
     public async Task A_node_that_rejects_the_client_certificate()
     {
         TlsFiles trusting = _cluster.Make("a") with { Ca = _cluster.PathOf("both.pem") };

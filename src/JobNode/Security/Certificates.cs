@@ -240,8 +240,8 @@ internal sealed class Certificates(
     {
         if (hasCa)
         {
-            return FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid, remedies)
-                ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid, remedies);
+            return FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid, remedies)?.Reason
+                ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid, remedies)?.Reason;
         }
 
         bool hasExpired = DateTime.Now > own.NotAfter;
@@ -253,11 +253,12 @@ internal sealed class Certificates(
     /// </exception>
     private bool ValidateServer(X509Certificate? presented, X509Chain? sent)
     {
-        string? revocation = IsRevoked(IdentityOf(presented)) ? "it was removed from the cluster. Stop that node." : null;
+        Rejection? revocation =
+            IsRevoked(IdentityOf(presented)) ? new("it was removed from the cluster. Stop that node.") : null;
         if ((FindRejection(presented, sent, TlsFiles.ServerAuthOid) ?? revocation) is { } rejection)
         {
-            _log.Write("an outbound peer", rejection);
-            throw new PeerRejectedException(rejection);
+            _log.Write("an outbound peer", rejection.Reason);
+            throw new PeerRejectedException(rejection.Reason) { IsOtherCa = rejection.IsOtherCa };
         }
 
         return true;
@@ -267,7 +268,7 @@ internal sealed class Certificates(
 
     private bool ValidateClient(X509Certificate? presented, X509Chain? sent, EndPoint? caller)
     {
-        string? rejection = FindRejection(presented, sent, TlsFiles.ClientAuthOid);
+        string? rejection = FindRejection(presented, sent, TlsFiles.ClientAuthOid)?.Reason;
         if (rejection is not null)
         {
             _log.Write(caller, rejection);
@@ -277,17 +278,17 @@ internal sealed class Certificates(
         return rejection is null;
     }
 
-    private string? FindRejection(X509Certificate? presented, X509Chain? sent, string usage)
+    private Rejection? FindRejection(X509Certificate? presented, X509Chain? sent, string usage)
     {
         // .NET sends no intermediates for a certificate selected by callback, but a cluster's nodes usually share them.
         (SslStreamCertificateContext own, X509Certificate2Collection trusted, _, _) = _cluster!.Current;
         X509Certificate2Collection intermediates = [.. sent?.ChainPolicy.ExtraStore ?? [], .. own.IntermediateCertificates];
         return presented is X509Certificate2 certificate
             ? FindRejection(certificate, intermediates, trusted, usage, Remedies.Of(options))
-            : "it presented no certificate.";
+            : new("it presented no certificate.");
     }
 
-    private static string? FindRejection(
+    private static Rejection? FindRejection(
         X509Certificate2 certificate,
         X509Certificate2Collection intermediates,
         X509Certificate2Collection trusted,
@@ -313,17 +314,17 @@ internal sealed class Certificates(
             $"{certificate.Subject}, issued by {certificate.Issuer}".Select(c => char.IsControl(c) ? ' ' : c));
         if (isUntrusted)
         {
-            return $"its certificate ({names}) {PeerAuthFailures.OtherCa}. {remedies.UseSameCa}";
+            return new($"its certificate ({names}) was not signed by the cluster's CA. {remedies.UseSameCa}", IsOtherCa: true);
         }
 
         if (early is not null)
         {
-            return $"its certificate ({names}) {early}";
+            return new($"its certificate ({names}) {early}");
         }
 
         string problems = string.Join(", ", chain.ChainStatus.Select(status => status.StatusInformation));
-        return $"its certificate ({names}) is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: {problems}. "
-            + remedies.ReplaceCertificate;
+        return new($"its certificate ({names}) is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: {problems}. "
+            + remedies.ReplaceCertificate);
     }
 
     private static X509ChainPolicy Policy(X509Certificate2Collection trusted, string usage)
@@ -338,6 +339,8 @@ internal sealed class Certificates(
         policy.ApplicationPolicy.Add(new Oid(usage));
         return policy;
     }
+
+    private sealed record Rejection(string Reason, bool IsOtherCa = false);
 
     private sealed record Credentials(
         SslStreamCertificateContext Context, X509Certificate2Collection Trusted, TlsFiles Files, CertificateChain Chain)

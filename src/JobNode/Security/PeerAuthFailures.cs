@@ -23,14 +23,11 @@ internal sealed class PeerAuthFailures(TimeProvider time)
     /// </summary>
     public const int MaxReasonLength = 1_024;
 
-    /// <summary>What a reason says of a certificate from another CA.</summary>
-    public const string OtherCa = "was not signed by the cluster's CA";
-
     /// <summary>Peers retry within a second, so an ongoing failure never expires.</summary>
     private static readonly TimeSpan Ttl = TimeSpan.FromSeconds(10);
 
     /// <summary>The last failure of each peer. Additions lock this dictionary; reads and other removals do not.</summary>
-    private readonly ConcurrentDictionary<string, (string Reason, long At, bool IsInbound)> _failures = new();
+    private readonly ConcurrentDictionary<string, (string Reason, long At, bool IsInbound, bool IsOtherCa)> _failures = new();
 
     /// <summary>
     /// The reasons, keyed by cluster address, or by IP address for inbound connections. Each is a clause about the peer, followed
@@ -40,7 +37,8 @@ internal sealed class PeerAuthFailures(TimeProvider time)
         .Where(failure => time.GetElapsedTime(failure.Value.At) < Ttl)
         .ToDictionary(failure => failure.Key, failure => failure.Value.Reason);
 
-    public bool HasOtherCa(string node) => Current.GetValueOrDefault(node)?.Contains(OtherCa, StringComparison.Ordinal) == true;
+    public bool HasOtherCa(string node) =>
+        _failures.TryGetValue(node, out var failure) && failure.IsOtherCa && time.GetElapsedTime(failure.At) < Ttl;
 
     /// <summary>Returns the key for an inbound peer.</summary>
     public static string NameOf(IPAddress? address) =>
@@ -48,7 +46,8 @@ internal sealed class PeerAuthFailures(TimeProvider time)
 
     /// <param name="node">The key in <see cref="Current"/>.</param>
     /// <param name="reason">Why authentication failed. Null clears the failure.</param>
-    public void Record(string node, string? reason)
+    /// <param name="isOtherCa">Whether the peer's certificate was not signed by the cluster's CA.</param>
+    public void Record(string node, string? reason, bool isOtherCa = false)
     {
         if (reason is null)
         {
@@ -56,21 +55,22 @@ internal sealed class PeerAuthFailures(TimeProvider time)
             return;
         }
 
-        Add(node, reason, isInbound: false);
+        Add(node, reason, isInbound: false, isOtherCa);
     }
 
-    public void RecordInbound(IPAddress? caller, string reason) => Add(NameOf(caller), reason, isInbound: true);
+    public void RecordInbound(IPAddress? caller, string reason) =>
+        Add(NameOf(caller), reason, isInbound: true, isOtherCa: false);
 
     /// <summary>Records the authentication failures of requests sent through <paramref name="inner"/>.</summary>
     public HttpMessageHandler CreateHandler(Remedies remedies, HttpMessageHandler inner) => new Handler(this, remedies, inner);
 
     /// <summary>Anybody can fail to connect, so inbound failures are evicted before those of the peers that this node calls.
     /// </summary>
-    private void Add(string node, string reason, bool isInbound)
+    private void Add(string node, string reason, bool isInbound, bool isOtherCa)
     {
         lock (_failures)
         {
-            _failures[node] = (Printable.Truncate(reason, MaxReasonLength), time.GetTimestamp(), isInbound);
+            _failures[node] = (Printable.Truncate(reason, MaxReasonLength), time.GetTimestamp(), isInbound, isOtherCa);
             if (_failures.Count > MaxEntries)
             {
                 _failures.TryRemove(_failures.MinBy(
@@ -112,7 +112,8 @@ internal sealed class PeerAuthFailures(TimeProvider time)
             }
             catch (HttpRequestException error)
             {
-                authFailures.Record(node.Authority, FindReason(error, node.Scheme, remedies));
+                bool isOtherCa = error.InnerException is PeerRejectedException { IsOtherCa: true };
+                authFailures.Record(node.Authority, FindReason(error, node.Scheme, remedies), isOtherCa);
                 throw;
             }
             catch (SocketException error)
