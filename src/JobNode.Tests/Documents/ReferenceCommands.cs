@@ -28,10 +28,10 @@ internal static partial class ReferenceCommands
         ("NO_COLOR", "Disables colors on a terminal."),
         ("TZ", "The time zone of the times that commands print. Defaults to that of `/etc/localtime`."),
         ("OTEL_EXPORTER_OTLP_ENDPOINT", "If set, a node also exports metrics and traces to this OTLP collector."),
-        ("OTEL_EXPORTER_OTLP_PROTOCOL", "`grpc` or `http/protobuf`. Defaults to gRPC on port 4317; otherwise HTTP, then gRPC."),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "`grpc` or `http/protobuf`. Defaults to gRPC on port 4317, and to HTTP on any other."),
         ("OTEL_EXPORTER_OTLP_HEADERS", "Headers for the collector, as `NAME=VALUE,NAME=VALUE`."),
         ("OTEL_EXPORTER_OTLP_METRICS_*", "`ENDPOINT` (a whole URL), `PROTOCOL`, `HEADERS`, `TIMEOUT` and `COMPRESSION`, for "
-            + "metrics alone. They take precedence, and the log names any that have no effect."),
+            + "metrics alone. They take precedence, and the log names any whose value is invalid."),
         ("OTEL_EXPORTER_OTLP_TRACES_*", "The same for traces. Logs are not exported."),
         ("OTEL_METRICS_EXPORTER", "`none` switches off the OTLP export of metrics."),
         ("OTEL_TRACES_EXPORTER", "`none` switches off the export of traces."),

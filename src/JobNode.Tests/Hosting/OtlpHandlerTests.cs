@@ -1,59 +1,141 @@
-using System.Net;
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Security.Cryptography.X509Certificates;
 using JobNode.Hosting.Telemetry;
+using JobNode.Settings;
+using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.AspNetCore.Server.Kestrel.Https;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Testing;
+using OpenTelemetry.Trace;
 
 namespace JobNode.Tests.Hosting;
 
-public sealed class OtlpHandlerTests
+/// <summary>Runs the library's exporter against a collector.</summary>
+public sealed class OtlpHandlerTests : IDisposable
 {
-    private const string Service = "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export";
+    private const string Service = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+
+    private readonly CertificateFolder _certificates = new();
+    private readonly FakeLogCollector _log = new();
+    private readonly ConcurrentQueue<string> _received = new();
 
     [Theory]
-    [InlineData(HttpProtocols.Http1, null, "/v1/metrics 010203")]
-    [InlineData(HttpProtocols.Http1, "gzip", "/v1/metrics gzip 010203")]
-    [InlineData(HttpProtocols.Http2, null, $"{Service} 0000000003010203")]
-    [InlineData(HttpProtocols.Http2, "gzip", $"{Service} gzip 0100000003010203")]
-    public async Task A_collector_on_any_port_gets_metrics_by_HTTP_or_else_by_gRPC(
-        HttpProtocols protocol, string? compression, string expected)
+    [InlineData("http/protobuf", "/v1/traces")]
+    [InlineData("grpc", Service)]
+    public async Task Exports_use_the_headers_and_the_certificates(string protocol, string path)
     {
-        var received = new List<string>();
-        await using WebApplication collector = await LocalServer.StartAsync(
-            app => app.MapPost("/{**path}", ReceiveAsync), listen: port => port.Protocols = protocol);
-        async Task ReceiveAsync(HttpContext http)
+        TlsFiles own = _certificates.Make("node");
+        await using WebApplication collector = await StartAsync(port => UseTls(port, ClientCertificateMode.RequireCertificate));
+
+        long dropped = ExportTwice(
+            collector,
+            $"_PROTOCOL={protocol} _HEADERS=key=secret _CERTIFICATE={own.Ca} _CLIENT_CERTIFICATE={own.Certificate} "
+            + $"_CLIENT_KEY={own.Key}");
+
+        Assert.Equal([$"{path} secret", $"{path} secret"], _received);
+        Assert.Equal(0, dropped);
+        Assert.Empty(_log.Lines);
+    }
+
+    [Theory]
+    [InlineData("_HEADERS=key=refused", "status 401")]
+    [InlineData("_HEADERS=key=refused _PROTOCOL=grpc", "gRPC status 16")]
+    [InlineData("_HEADERS=key=stalled _TIMEOUT=100", "in time")]
+    public async Task With_a_certificate_failed_exports_are_counted_and_logged_once(string variables, string failure)
+    {
+        await using WebApplication collector = await StartAsync(port => UseTls(port, ClientCertificateMode.NoCertificate));
+
+        Assert.Equal(2, ExportTwice(collector, $"{variables} _CERTIFICATE={_certificates.PathOf("ca.pem")}"));
+        Assert.Contains(failure, Assert.Single(_log.Lines));
+        Assert.DoesNotContain("refused", _log.Lines[0]);
+    }
+
+    [Fact]
+    public async Task The_warning_about_an_untrusted_collector_names_the_variable_for_its_CA()
+    {
+        await using WebApplication collector = await StartAsync(port => UseTls(port, ClientCertificateMode.NoCertificate));
+
+        Assert.Equal(2, ExportTwice(collector, ""));
+        Assert.Contains("Set OTEL_EXPORTER_OTLP_CERTIFICATE", Assert.Single(_log.Lines));
+    }
+
+    [Fact]
+    public async Task The_warning_about_a_gRPC_collector_on_another_port_names_the_variable_for_the_protocol()
+    {
+        await using WebApplication collector = await StartAsync(port => port.Protocols = HttpProtocols.Http2);
+
+        Assert.Equal(2, ExportTwice(collector, ""));
+        Assert.Contains("OTEL_EXPORTER_OTLP_PROTOCOL", Assert.Single(_log.Lines));
+        Assert.Equal(0, ExportTwice(collector, "_PROTOCOL=grpc"));
+        Assert.Equal(2, _received.Count);
+    }
+
+    public void Dispose() => _certificates.Dispose();
+
+    private void UseTls(ListenOptions port, ClientCertificateMode mode)
+    {
+        TlsFiles files = _certificates.Make("collector");
+        port.UseHttps(X509Certificate2.CreateFromPemFile(files.Certificate, files.Key), https =>
         {
-            using var body = new MemoryStream();
-            await http.Request.Body.CopyToAsync(body);
-            IHeaderDictionary headers = http.Request.Headers;
-            string[] parts =
-                [http.Request.Path, $"{headers.ContentEncoding}{headers.GrpcEncoding}", Convert.ToHexString(body.ToArray())];
-            received.Add(string.Join(' ', parts.Where(part => part.Length > 0)));
-            if (http.Response.SupportsTrailers())
+            https.ClientCertificateMode = mode;
+            https.AllowAnyClientCertificate();
+        });
+    }
+
+    private Task<WebApplication> StartAsync(Action<ListenOptions> listen) =>
+        LocalServer.StartAsync(app => app.MapPost("/{**path}", ReceiveAsync), listen: listen);
+
+    /// <summary>The header "key" selects the response.</summary>
+    private async Task ReceiveAsync(HttpContext http)
+    {
+        await http.Request.Body.CopyToAsync(Stream.Null);
+        string key = $"{http.Request.Headers["key"]}";
+        _received.Enqueue($"{http.Request.Path} {key}");
+        if (key == "stalled")
+        {
+            await Task.Delay(Timeout.InfiniteTimeSpan, TimeProvider.System, http.RequestAborted);
+        }
+        else if (http.Request.Path == Service)
+        {
+            await http.Response.StartAsync();
+            http.Response.AppendTrailer("grpc-status", key == "refused" ? "16" : "0");
+        }
+        else if (key == "refused")
+        {
+            http.Response.StatusCode = StatusCodes.Status401Unauthorized;
+        }
+    }
+
+    /// <returns>The number of exports that were counted as dropped.</returns>
+    private long ExportTwice(WebApplication collector, string text)
+    {
+        OtlpVariables variables = OtlpVariablesTests.Parse($"_ENDPOINT={collector.Urls.Single()} {text}");
+        using var source = new ActivitySource($"{Guid.NewGuid()}");
+        IServiceCollection services = new ServiceCollection()
+            .AddSingleton<IConfiguration>(new ConfigurationBuilder().AddInMemoryCollection(variables.Configuration).Build())
+            .AddSingleton(_log.For<OtlpHandler>());
+        OtlpHandler.Configure(services, variables, OtlpVariables.Traces);
+        services.AddOpenTelemetry()
+            .WithTracing(traces => traces.AddSource(source.Name).AddOtlpExporter(OtlpVariables.Traces, configure: null));
+
+        long before = OtlpHandler.Dropped[OtlpVariables.Traces];
+        using (ServiceProvider provider = services.BuildServiceProvider())
+        {
+            var tracer = provider.GetRequiredService<TracerProvider>();
+            for (int export = 0; export < 2; export++)
             {
-                http.Response.AppendTrailer("grpc-status", "0");
+                source.StartActivity()!.Dispose();
+                tracer.ForceFlush();
             }
         }
 
-        using var client = new HttpClient(
-            new OtlpHandler(NullLogger<OtlpHandler>.Instance, OtlpVariables.Metrics, mayUseGrpc: true));
-        for (int attempt = 0; attempt < 2; attempt++)
-        {
-            using var message = new HttpRequestMessage(HttpMethod.Post, new Uri($"{collector.Urls.Single()}/v1/metrics"))
-            {
-                Content = new ByteArrayContent([1, 2, 3]),
-            };
-            if (compression is not null)
-            {
-                message.Content.Headers.ContentEncoding.Add(compression);
-            }
-
-            using HttpResponseMessage response = client.Send(message);
-            Assert.Equal(HttpStatusCode.OK, response.StatusCode);
-        }
-
-        Assert.Equal([expected, expected], received);
+        return OtlpHandler.Dropped[OtlpVariables.Traces] - before;
     }
 }

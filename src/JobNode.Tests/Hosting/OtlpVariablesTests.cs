@@ -1,4 +1,6 @@
 using JobNode.Hosting.Telemetry;
+using JobNode.Tests.Support;
+using Microsoft.Extensions.Logging.Testing;
 using OpenTelemetry.Exporter;
 
 namespace JobNode.Tests.Hosting;
@@ -21,7 +23,7 @@ public sealed class OtlpVariablesTests
         OtlpVariables variables = Parse(text);
 
         Assert.Equal((metrics, traces), (variables.Exports(OtlpVariables.Metrics), variables.Exports(OtlpVariables.Traces)));
-        Assert.Empty(variables.FindIgnored());
+        Assert.Empty(Warnings(variables));
     }
 
     [Fact]
@@ -40,52 +42,62 @@ public sealed class OtlpVariablesTests
         string Describe(string signal)
         {
             var options = new OtlpExporterOptions { Endpoint = new("http://all"), Headers = "key=all", TimeoutMilliseconds = 5 };
-            Assert.False(variables.Apply(signal, options));
+            variables.Apply(signal, options);
             return $"{options.Endpoint} {options.Protocol} {options.Headers} {options.TimeoutMilliseconds} {options.Compression}";
         }
     }
 
     [Theory]
-    [InlineData("_LOGS_ENDPOINT=collector", "does not export its log")]
-    [InlineData("OTEL_LOGS_EXPORTER=otlp", "does not export its log")]
-    [InlineData("_METRICS_ENDPOINT=ftp://collector", "use a URL")]
-    [InlineData("_TRACES_HEADERS=key=secret", "set OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")]
-    [InlineData("OTEL_METRICS_EXPORTER=otlp", "set OTEL_EXPORTER_OTLP_METRICS_ENDPOINT")]
-    [InlineData("OTEL_TRACES_EXPORTER=none _TRACES_ENDPOINT=collector", "OTEL_TRACES_EXPORTER is none")]
-    [InlineData("_ENDPOINT=collector OTEL_TRACES_EXPORTER=zipkin", "use otlp or none")]
-    [InlineData("_ENDPOINT=collector _METRICS_PROTOCOL=http", "use grpc or http/protobuf")]
-    [InlineData("_ENDPOINT=collector _METRICS_HEADERS=secret", "NAME=VALUE")]
-    [InlineData("_ENDPOINT=collector _METRICS_HEADERS=a=1,,b=2", "NAME=VALUE")]
-    [InlineData("_ENDPOINT=collector _METRICS_HEADERS=a=1,a=2", "the header a is already set")]
-    [InlineData("_ENDPOINT=collector _METRICS_HEADERS=User-Agent=me", "the header User-Agent is already set")]
-    [InlineData("_ENDPOINT=collector _METRICS_HEADERS==x", "cannot have the header ''")]
-    [InlineData("_ENDPOINT=collector _TRACES_HEADERS=Date=never", "cannot have the header 'Date'")]
-    [InlineData("_ENDPOINT=collector _HEADERS=Content-Type=text/plain", "cannot have the header 'Content-Type'")]
-    [InlineData("_ENDPOINT=collector _METRICS_TIMEOUT=10s", "milliseconds")]
-    [InlineData("_ENDPOINT=collector _TRACES_CERTIFICATE=ca.pem", "use OTEL_EXPORTER_OTLP_CERTIFICATE")]
-    [InlineData("_ENDPOINT=collector _TRACES_INSECURE=true", "no such setting")]
-    [InlineData("_ENDPOINT=collector OTEL_SDK_DISABLED=1", "use true or false")]
-    [InlineData("OTEL_SDK_DISABLED=true _TRACES_ENDPOINT=collector", "OTEL_SDK_DISABLED is true")]
-    public void A_variable_that_has_no_effect_is_named_with_the_reason(string text, string reason)
+    [InlineData("_METRICS_ENDPOINT=collector:4317", OtlpExportProtocol.Grpc)]
+    [InlineData("_METRICS_ENDPOINT=collector:4318", OtlpExportProtocol.HttpProtobuf)]
+    [InlineData("_METRICS_ENDPOINT=collector:4318 _PROTOCOL=grpc", OtlpExportProtocol.Grpc)]
+    [InlineData("_METRICS_ENDPOINT=collector:4317 _PROTOCOL=http/json", OtlpExportProtocol.HttpProtobuf)]
+    public void The_protocol_comes_from_the_variable_or_else_from_the_port(string text, OtlpExportProtocol expected)
     {
-        (string name, string actual) = Assert.Single(Parse(text).FindIgnored());
-
-        Assert.EndsWith(text.Split(' ')[^1].Split('=')[0], name, StringComparison.Ordinal);
-        Assert.Contains(reason, actual, StringComparison.Ordinal);
+        var options = new OtlpExporterOptions();
+        Parse(text).Apply(OtlpVariables.Metrics, options);
+        Assert.Equal(expected, options.Protocol);
     }
 
     [Theory]
-    [InlineData("a=1,", "a=1,")]
-    [InlineData("Authorization=Bearer%20x,a=x%2Cy,A=", "Authorization=Bearer%20x,a=x%2Cy,A=")]
-    [InlineData("Content-Type=text/plain", null)]
-    public void The_exporter_gets_only_headers_that_it_can_send(string headers, string? expected)
+    [InlineData("METRICS_ENDPOINT", "ftp://collector", "use a URL that begins with http:// or https://")]
+    [InlineData("METRICS_PROTOCOL", "http", "use grpc or http/protobuf")]
+    [InlineData("METRICS_TIMEOUT", "10s", "use a number of milliseconds")]
+    [InlineData("TRACES_COMPRESSION", "zstd", "use gzip or none")]
+    public void An_invalid_value_for_one_signal_is_named_with_the_remedy(string name, string value, string remedy) =>
+        Assert.Equal([$"The variable OTEL_EXPORTER_OTLP_{name} is ignored: {remedy}."], Warnings(Parse($"_{name}={value}")));
+
+    [Theory]
+    [InlineData("_HEADERS", "secret")]
+    [InlineData("_HEADERS", "Content-Type=text/secret")]
+    [InlineData("_METRICS_HEADERS", "a=secret,,b=2")]
+    [InlineData("_METRICS_HEADERS", "a=secret,a=2")]
+    [InlineData("_METRICS_HEADERS", "User-Agent=secret")]
+    [InlineData("_METRICS_HEADERS", "=secret")]
+    [InlineData("_TRACES_HEADERS", "Date=secret")]
+    public void Headers_that_the_exporter_cannot_send_are_refused_without_being_quoted(string name, string headers)
     {
-        var options = new OtlpExporterOptions { Headers = headers };
-        Parse($"_ENDPOINT=collector _HEADERS={headers}").Apply(OtlpVariables.Metrics, options);
-        Assert.Equal(expected, options.Headers);
+        string message = Assert.Throws<IOException>(Parse($"_ENDPOINT=collector {name}={headers}").RequireValidHeaders).Message;
+
+        Assert.Contains($"OTEL_EXPORTER_OTLP{name} is invalid", message, StringComparison.Ordinal);
+        Assert.DoesNotContain("secret", message, StringComparison.Ordinal);
     }
 
-    private static OtlpVariables Parse(string text) => new(text.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+    [Theory]
+    [InlineData("_ENDPOINT=collector _HEADERS=a=1,")]
+    [InlineData("_ENDPOINT=collector _HEADERS=Authorization=Bearer%20x,a=x%2Cy,A=")]
+    [InlineData("_METRICS_ENDPOINT=collector _METRICS_HEADERS=a=1 _HEADERS=unused _TRACES_HEADERS=unused")]
+    public void Valid_and_unused_headers_are_accepted(string text) =>
+        Assert.Null(Record.Exception(Parse(text).RequireValidHeaders));
+
+    internal static OtlpVariables Parse(string text) => new(text.Split(' ', StringSplitOptions.RemoveEmptyEntries)
         .Select(variable => (variable[0] == '_' ? $"OTEL_EXPORTER_OTLP{variable}" : variable).Split('=', 2))
         .ToDictionary(parts => parts[0], parts => parts[1]));
+
+    private static string[] Warnings(OtlpVariables variables)
+    {
+        var log = new FakeLogger();
+        variables.WarnOfInvalid(log);
+        return log.Collector.Lines;
+    }
 }

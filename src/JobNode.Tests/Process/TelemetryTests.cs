@@ -58,18 +58,19 @@ public sealed class TelemetryTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_endpoint_of_one_signal_is_used_as_it_is_and_the_log_names_ignored_variables()
+    public async Task The_endpoint_of_one_signal_is_used_as_it_is_and_the_log_names_invalid_values()
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1, new Dictionary<string, string>
         {
             ["OTEL_EXPORTER_OTLP_METRICS_ENDPOINT"] = $"{_collector.Urls.Single()}/v1/own",
-            ["OTEL_EXPORTER_OTLP_LOGS_ENDPOINT"] = $"{_collector.Urls.Single()}/v1/logs",
+            ["OTEL_EXPORTER_OTLP_METRICS_HEADERS"] = "key=secret",
+            ["OTEL_EXPORTER_OTLP_METRICS_TIMEOUT"] = "10s",
             ["OTEL_METRIC_EXPORT_INTERVAL"] = "500",
             ["JOBNODE_THREADS"] = "1",
         });
 
         await Wait.UntilAsync(() => _metrics.Any(export => export.Contains("jobnode.jobs")), "metrics arrive");
-        Assert.Contains(cluster.ReadLog(), line => line.Contains("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT is ignored"));
+        Assert.Contains(cluster.ReadLog(), line => line.Contains("OTEL_EXPORTER_OTLP_METRICS_TIMEOUT is ignored"));
     }
 
     private Dictionary<string, string> ExportWith(string protocol) => new()

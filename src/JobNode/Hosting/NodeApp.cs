@@ -117,7 +117,7 @@ internal static class NodeApp
         NodeMetrics.AddTelemetry(builder.Services, directory.NodeId, telemetry);
 
         WebApplication app = builder.Build();
-        OtlpHandler.WarnOfIgnored(telemetry, app.Services.GetRequiredService<ILogger<OtlpHandler>>());
+        telemetry.WarnOfInvalid(app.Services.GetRequiredService<ILogger<OtlpHandler>>());
         UseMiddleware(app, self);
         MapEndpoints(app);
         return app;
