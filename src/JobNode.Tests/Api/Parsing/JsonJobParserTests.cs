@@ -108,6 +108,8 @@ public sealed class JsonJobParserTests
     [InlineData("{\"iterations\":3}", "no data")]
     [InlineData("{\"data\":\"plain text\",\"iterations\":3}", "not base64")]
     [InlineData("{\"data\":\"YQ==YQ\",\"iterations\":3}", "not base64")]
+    [InlineData("{\"data\":\"YQ%%\",\"iterations\":3}", "not base64")]
+    [InlineData("{\"data\":\"YWJ\",\"iterations\":3}", "not base64")]
     [InlineData("{\"text\":\"\\ud800\",\"iterations\":3}", "not valid JSON")]
     [InlineData("{\"text\":\"caf\u00e9\",\"iterations\":3}", "not valid UTF-8")]
     [InlineData("{\n\"text\":\"a\",\n\"iterations\":NaN}", "Line 3: This is not valid JSON")]

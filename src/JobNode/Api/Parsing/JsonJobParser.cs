@@ -224,70 +224,19 @@ internal sealed class JsonJobParser
     /// <returns>The length of the data.</returns>
     private static int DecodeBase64(Span<byte> text)
     {
-        int read = 0;
-        int written = 0;
-        if (TryDecodeSlices(text, ref read, ref written))
-        {
-            return written;
-        }
+        text.Replace((byte)'+', (byte)'-');
+        text.Replace((byte)'/', (byte)'_');
+        text = text.TrimEnd("= \t\r\n"u8);
 
-        Span<byte> rest = text[read..];
-        rest.Replace((byte)'-', (byte)'+');
-        rest.Replace((byte)'_', (byte)'/');
-        rest = RemoveWhitespace(rest).TrimEnd((byte)'=');
-        int end = read + (rest.Length / 4 * 4);
-        Span<byte> tail = text.Slice(end, rest.Length % 4);
-        string lastGroup = tail.IsEmpty ? "" : Encoding.Latin1.GetString(tail).PadRight(4, '=');
-        if (rest.Contains((byte)'=')
-            || !TryDecodeSlices(text[..end], ref read, ref written)
-            || !Convert.TryFromBase64String(lastGroup, text[written..], out int lastLength))
+        // DecodeFromUtf8InPlace is not vectorized, and doubles the cost of a long line. This method does not promise that its
+        // destination may overlap its source, so a test checks that. It would also take '%' for padding.
+        if (text.EndsWith((byte)'%') || Base64Url.DecodeFromUtf8(text, text, out _, out int length) != OperationStatus.Done)
         {
             throw new ProblemException(Problems.LineInvalid(
                 "\"data\" is not base64: correct it, or put plain text in \"text\"."));
         }
 
-        return written + lastLength;
-    }
-
-    /// <summary>
-    /// Decodes standard base64 to the start of its own text, and stops before the first slice that has anything else. .NET's
-    /// method for decoding in place is not vectorized, and destroys a text that it rejects.
-    /// </summary>
-    private static bool TryDecodeSlices(Span<byte> text, ref int read, ref int written)
-    {
-        const int SliceBytes = 4 << 10;
-        Span<byte> decoded = stackalloc byte[SliceBytes];
-        while (read < text.Length)
-        {
-            Span<byte> slice = text[read..Math.Min(read + SliceBytes, text.Length)];
-            bool isLast = read + slice.Length == text.Length;
-            OperationStatus status = Base64.DecodeFromUtf8(slice, decoded, out _, out int length, isLast);
-            if (status != OperationStatus.Done || (!isLast && length != SliceBytes / 4 * 3))
-            {
-                return false;
-            }
-
-            decoded[..length].CopyTo(text[written..]);
-            read += slice.Length;
-            written += length;
-        }
-
-        return true;
-    }
-
-    private static Span<byte> RemoveWhitespace(Span<byte> text)
-    {
-        int length = 0;
-        foreach (byte next in text)
-        {
-            if (next is not ((byte)' ' or (byte)'\t' or (byte)'\r' or (byte)'\n'))
-            {
-                text[length] = next;
-                length++;
-            }
-        }
-
-        return text[..length];
+        return length;
     }
 
     /// <summary>Skips whitespace, commas, array brackets and byte order marks between jobs.</summary>
