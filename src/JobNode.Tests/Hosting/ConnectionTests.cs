@@ -3,7 +3,6 @@ using System.Net.Sockets;
 using System.Text;
 using JobNode.Api;
 using JobNode.Hosting;
-using JobNode.Platform;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
@@ -23,14 +22,20 @@ public sealed class ConnectionTests
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(1.1);
 
     [Theory]
-    [InlineData(256, 1024)]
-    [InlineData(512, 2048)]
-    [InlineData(1024, 2048)]
-    [InlineData(1536, 3072)]
-    [InlineData(2048, 4096)]
-    [InlineData(65_536, 4096)]
-    public void The_default_limit_grows_with_the_memory(long containerMiB, int expected) => Assert.Equal(
-        Math.Min(expected, ResourceLimits.OpenFiles / 3), ConnectionLimits.DefaultFor(heapBytes: (containerMiB << 20) / 4 * 3));
+    [InlineData(256, 1024, 576, 512, 512)]
+    [InlineData(512, 2048, 1152, 1024, 1024)]
+    [InlineData(1024, 2048, 2048, 1024, 2048)]
+    [InlineData(1536, 3072, 3072, 1024, 3072)]
+    [InlineData(2048, 4096, 4096, 1024, 4096)]
+    [InlineData(65_536, 4096, 4096, 1024, 4096)]
+    public void The_default_limits_grow_with_the_memory(long containerMiB, int plain, int withTls, int perAddress, int uploads)
+    {
+        Assert.SkipWhen(ConnectionCounts.Ceiling < plain, "This needs a higher limit of open files.");
+        ConnectionCounts Defaults(bool hasTls) => ConnectionCounts.DefaultFor((containerMiB << 20) / 4 * 3, hasTls);
+
+        Assert.Equal(new ConnectionCounts(plain, perAddress, uploads), Defaults(hasTls: false));
+        Assert.Equal(new ConnectionCounts(withTls, perAddress, uploads), Defaults(hasTls: true));
+    }
 
     [Theory]
     [InlineData(8, 4)]
@@ -39,7 +44,7 @@ public sealed class ConnectionTests
     [InlineData(4096, 1024)]
     [InlineData(10_000, 2500)]
     public void One_address_gets_a_quarter_or_up_to_half_of_a_low_limit(int max, int expected) =>
-        Assert.Equal(expected, ConnectionLimits.PerAddress(max));
+        Assert.Equal(expected, ConnectionCounts.Of(max, heapBytes: 0).PerAddress);
 
     [Fact]
     public async Task Over_TLS_a_client_that_prefers_HTTP_2_is_served_HTTP_1_1()
@@ -89,7 +94,8 @@ public sealed class ConnectionTests
     {
         Needs.Linux();
         const int Large = 17 << 10;
-        var limits = new ConnectionLimits(max: 4, heapBytes: 0, TimeProvider.System, NullLogger<ConnectionLimits>.Instance);
+        var max = new ConnectionCounts(Total: 8, PerAddress: 4, Uploads: 2);
+        var limits = new ConnectionLimits(max, TimeProvider.System, NullLogger<ConnectionLimits>.Instance);
         using var arrived = new SemaphoreSlim(0);
         var released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using WebApplication server = await LocalServer.StartAsync(

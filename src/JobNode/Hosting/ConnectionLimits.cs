@@ -1,6 +1,5 @@
 using System.Net;
 using JobNode.Api;
-using JobNode.Platform;
 using JobNode.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
@@ -9,17 +8,11 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 namespace JobNode.Hosting;
 
 /// <summary>
-/// Limits a port's connections, the share that one address may hold, and how many of them may carry an upload. A connection over
-/// a limit is still served for a few seconds, so that it gets a health check or an actionable error.
+/// Enforces a port's <see cref="ConnectionCounts"/>. A connection over a limit is still served for a few seconds, so that it gets
+/// a health check or an actionable error.
 /// </summary>
-internal sealed class ConnectionLimits(int max, long heapBytes, TimeProvider time, ILogger<ConnectionLimits> logger)
+internal sealed class ConnectionLimits(ConnectionCounts max, TimeProvider time, ILogger<ConnectionLimits> logger)
 {
-    /// <summary>
-    /// The heap per upload at which a half-full queue and a crowd fit together. Outside the allowance, an upload holds its
-    /// read-ahead, up to 128 KiB of its body, and 75 KiB for TLS.
-    /// </summary>
-    private const int HeapBytesPerUpload = 384 << 10;
-
     /// <summary>A body of one TLS record or less adds little to its connection, and does not count as an upload.</summary>
     private const int SmallBodyBytes = 16 << 10;
 
@@ -27,7 +20,6 @@ internal sealed class ConnectionLimits(int max, long heapBytes, TimeProvider tim
     private static readonly TimeSpan OverflowLifetime = TimeSpan.FromSeconds(5);
 
     private readonly RejectionLog _rejections = new(logger, time);
-    private readonly long _maxUploads = Math.Max(heapBytes / HeapBytesPerUpload, PerAddress(max));
 
     /// <summary>Guards the fields below.</summary>
     private readonly Lock _lock = new();
@@ -35,22 +27,6 @@ internal sealed class ConnectionLimits(int max, long heapBytes, TimeProvider tim
     private readonly List<ConnectionContext> _overflow = [];
     private int _count;
     private int _uploads;
-
-    /// <summary>The cluster port's limit, and the highest default of the API port.</summary>
-    public static int Ceiling => (int)Math.Min(4096, ResourceLimits.OpenFiles / 3);
-
-    /// <summary>
-    /// The default of <c>--max-connections</c>. A small node gets up to twice as many connections as uploads, so that from a
-    /// container of 512 MiB on, it has 2,048, and one address has 1,024.
-    /// </summary>
-    public static int DefaultFor(long heapBytes)
-    {
-        long uploads = heapBytes / HeapBytesPerUpload;
-        return (int)Math.Min(Math.Max(uploads, Math.Min(2048, 2 * uploads)), Ceiling);
-    }
-
-    /// <summary>A quarter, but up to half where that is needed for the 1,024 that clients count on.</summary>
-    public static int PerAddress(int max) => Math.Max(max / 4, Math.Min(1024, max / 2));
 
     public void UseOn(ListenOptions port) => port.Use(next => connection => ServeAsync(connection, next));
 
@@ -114,8 +90,8 @@ internal sealed class ConnectionLimits(int max, long heapBytes, TimeProvider tim
     {
         using Lock.Scope scope = _lock.EnterScope();
         int fromAddress = _byAddress.GetValueOrDefault(address);
-        bool isAddressFull = fromAddress >= PerAddress(max);
-        if (_count < max && !isAddressFull)
+        bool isAddressFull = fromAddress >= max.PerAddress;
+        if (_count < max.Total && !isAddressFull)
         {
             _count++;
             _byAddress[address] = fromAddress + 1;
@@ -133,7 +109,7 @@ internal sealed class ConnectionLimits(int max, long heapBytes, TimeProvider tim
     private bool TryBeginUpload(ConnectionContext connection)
     {
         using Lock.Scope scope = _lock.EnterScope();
-        if (_uploads < _maxUploads)
+        if (_uploads < max.Uploads)
         {
             _uploads++;
             return true;

@@ -69,15 +69,17 @@ internal static class NodeApp
             {
                 // An HTTP/2 connection carries 100 requests, and Kestrel buffers their bodies before any limit of ours applies.
                 port.Protocols = HttpProtocols.Http1;
-                int max = options.MaxConnections ?? ConnectionLimits.DefaultFor(MemoryShares.HeapBytes);
-                new ConnectionLimits(max, MemoryShares.HeapBytes, time, logger).UseOn(port);
+                ConnectionCounts max = options.MaxConnections is { } total
+                    ? ConnectionCounts.Of(total, MemoryShares.HeapBytes)
+                    : ConnectionCounts.DefaultFor(MemoryShares.HeapBytes, hasTls: certificates.ApiExpiry is not null);
+                new ConnectionLimits(max, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Api);
                 certificates.UseOnApiPort(port);
             });
             PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {
                 port.Protocols = HttpProtocols.Http2;
-                new ConnectionLimits(ConnectionLimits.Ceiling, MemoryShares.HeapBytes, time, logger).UseOn(port);
+                new ConnectionLimits(ConnectionCounts.Of(ConnectionCounts.Ceiling, MemoryShares.HeapBytes), time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Cluster);
                 certificates.UseOnClusterPort(port);
             });

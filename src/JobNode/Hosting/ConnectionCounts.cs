@@ -1,0 +1,36 @@
+using JobNode.Platform;
+
+namespace JobNode.Hosting;
+
+/// <summary>How many connections a port accepts, how many of them one address may have, and how many may carry an upload.
+/// </summary>
+internal sealed record ConnectionCounts(int Total, int PerAddress, int Uploads)
+{
+    /// <summary>
+    /// The heap per upload at which a half-full queue and a crowd fit together. Outside the allowance, an upload holds its
+    /// read-ahead, and up to 128 KiB of its body.
+    /// </summary>
+    private const int HeapBytesPerUpload = 384 << 10;
+
+    /// <summary>The cluster port's limit, and the highest default of the API port.</summary>
+    public static int Ceiling => (int)Math.Min(4096, ResourceLimits.OpenFiles / 3);
+
+    /// <summary>One address gets a quarter, but up to half where that is needed for the 1,024 that clients count on.</summary>
+    public static ConnectionCounts Of(int total, long heapBytes)
+    {
+        int perAddress = Math.Max(total / 4, Math.Min(1024, total / 2));
+        return new(total, perAddress, (int)Math.Clamp(heapBytes / HeapBytesPerUpload, perAddress, total));
+    }
+
+    /// <summary>
+    /// A small node gets up to twice as many connections as uploads, so that from a container of 512 MiB on, it has 2,048. With
+    /// TLS it gets only an eighth more: each connection then takes 75 KiB outside the heap, which may fill three quarters of a
+    /// container.
+    /// </summary>
+    public static ConnectionCounts DefaultFor(long heapBytes, bool hasTls)
+    {
+        long uploads = heapBytes / HeapBytesPerUpload;
+        ConnectionCounts plain = Of((int)Math.Min(Math.Max(uploads, Math.Min(2048, 2 * uploads)), Ceiling), heapBytes);
+        return hasTls ? plain with { Total = Math.Min(plain.Total, plain.Uploads * 9 / 8) } : plain;
+    }
+}
