@@ -2,7 +2,6 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using JobNode.Client.Api;
-using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Settings;

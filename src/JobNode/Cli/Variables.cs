@@ -1,7 +1,6 @@
 using System.Collections;
 using System.CommandLine;
 using System.Text.RegularExpressions;
-using JobNode.Cli.Output;
 using JobNode.Client.Http;
 using JobNode.Client.Settings;
 using JobNode.Settings;

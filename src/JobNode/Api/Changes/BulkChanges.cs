@@ -7,7 +7,6 @@ using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Scheduler;

@@ -3,7 +3,6 @@ using JobNode.Api.Proxying;
 using JobNode.Api.Queries;
 using JobNode.Client.Api;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Security;
 using Microsoft.AspNetCore.Mvc;
 

@@ -3,7 +3,6 @@ using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Security;
 using JobNode.Settings;
 

@@ -16,7 +16,6 @@ using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Raft.Proposing;
 using JobNode.Scheduler;

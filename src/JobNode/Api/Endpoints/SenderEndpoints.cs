@@ -6,7 +6,6 @@ using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Security;
 using JobNode.Settings.Text;

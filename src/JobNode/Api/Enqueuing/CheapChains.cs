@@ -6,7 +6,6 @@ using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Settings;
 
 namespace JobNode.Api.Enqueuing;

@@ -2,7 +2,6 @@
 using JobNode.Jobs;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
-using JobNode.Settings.Legacy;
 
 namespace JobNode.Api.Legacy;
 

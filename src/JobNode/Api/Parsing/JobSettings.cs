@@ -1,7 +1,5 @@
 using Google.Protobuf;
-using JobNode.Hashing;
 using JobNode.Protocol;
-using JobNode.Raft;
 
 namespace JobNode.Api.Parsing;
 

@@ -8,7 +8,6 @@ using JobNode.Jobs.Batches;
 using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Queries;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Settings.Text;
 

@@ -417,7 +417,7 @@ internal sealed class Runs(BatchStore batches)
         run.ClientRuns.Standing.Remove(run.Number);
     }
 
-    private void AddToTotals(in Run run, int delta)
+    private static void AddToTotals(in Run run, int delta)
     {
         if (run.IsSuperseded)
         {

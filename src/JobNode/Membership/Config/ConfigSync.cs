@@ -1,5 +1,4 @@
 using System.Threading.Channels;
-using Grpc.Core;
 using JobNode.Client.Runtime;
 using JobNode.Forwarding;
 using JobNode.Protocol;

@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 using JobNode.Settings.Text;
