@@ -206,10 +206,6 @@ export type ClusterOptions = {
      * How many seconds to keep retrying a request after its first failure. The default is 60.
      */
     retryTimeout?: number;
-    /**
-     * Deprecated: use `retryTimeout`.
-     */
-    patience?: number;
 };
 export type FileError = Error & {
     path: string;
@@ -262,7 +258,7 @@ export declare class Cluster {
      * `token`: an API token. `caFile`, in Node.js: the certificate of a private CA, which also makes HTTPS the default.
      * Where these are undefined, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, or else from
      * what `jobnode login` has saved, as in the CLI.
-     * `retryTimeout`: how many seconds to keep retrying a request before throwing; `patience` is its old name.
+     * `retryTimeout`: how many seconds to keep retrying a request before throwing.
      * @param {string | string[]} [nodes] @param {ClusterOptions} [options]
      */
     constructor(nodes?: string | string[], options?: ClusterOptions);

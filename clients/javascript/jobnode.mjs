@@ -278,7 +278,6 @@ const enumerate = names => names.slice(0, 10).join(", ") + (names.length > 10 ? 
  * @property {string} [token] An API token. The default comes from JOBNODE_TOKEN_FILE or JOBNODE_TOKEN.
  * @property {string | URL} [caFile] In Node.js, the certificate of a private CA. The default is JOBNODE_CA.
  * @property {number} [retryTimeout] How many seconds to keep retrying a request after its first failure. The default is 60.
- * @property {number} [patience] Deprecated: use `retryTimeout`.
  */
 
 /** @typedef {Error & { path: string, code: string }} FileError */
@@ -1187,27 +1186,17 @@ function segmentOf(name, value) {
   return encodeURIComponent(text);
 }
 
-/** @param {string} method @param {unknown} options @param {string[]} known @returns {string | undefined} */
-function findOptionError(method, options, known) {
-  const names = known.join(", ");
-  if (typeof options !== "object" || !options || Array.isArray(options)) return `${method} takes its options as { ${names} }.`;
-  const unknown = Object.keys(options).find(name => !known.includes(name));
-  return unknown && `${method} has no option "${unknown}". Its options are: ${names}.`;
-}
-
-/** @type {Set<string>} */
-const reportedOptionErrors = new Set();
-
 /**
- * Warns once of an unknown option. The methods that predate 0.12 do not throw, because working programs may pass one.
+ * Returns the options, or throws if one is unknown.
  * @template T @param {string} method @param {T} options @param {string[]} known @returns {T}
  */
 function checked(method, options, known) {
-  const error = findOptionError(method, options, known);
-  if (error && !reportedOptionErrors.has(error)) {
-    reportedOptionErrors.add(error);
-    warn(error);
+  const names = known.join(", ");
+  if (typeof options !== "object" || !options || Array.isArray(options)) {
+    throw new TypeError(`${method} takes its options as { ${names} }.`);
   }
+  const unknown = Object.keys(options).find(name => !known.includes(name));
+  if (unknown) throw new TypeError(`${method} has no option "${unknown}". Its options are: ${names}.`);
   return options;
 }
 
@@ -1218,8 +1207,7 @@ function checked(method, options, known) {
  * @returns {Record<string, string>}
  */
 function queryOf(method, options, known) {
-  const error = findOptionError(method, options, known);
-  if (error) throw new TypeError(error);
+  checked(method, options, known);
   const filters = /** @type {const} */ (["client", "batch", "search", "state", "dryRunId"]).filter(name => name in options);
   const query = Object.fromEntries(filters.map(name => [name, required(name, options[name])]));
   if ("ids" in options) {
@@ -3264,27 +3252,20 @@ const MAX_SLOW_FILES = 4;
  */
 
 /**
- * The idempotency keys of an `enqueueMany` call. They equal those of 0.13, so that a run that it began can be resumed.
+ * The idempotency keys of an `enqueueMany` call. They must never change, or a resumed call would duplicate its jobs.
  *
- * That version sent large jobs and streams individually, and packed small ones into forms of 500 jobs or 8 MiB. A node derives
- * the key of a form's job from the request's key, a NUL and the job's position. A form that a proxy rejected was sent as
- * individual jobs.
- * @param {Connection} connection @param {string} key @param {Deadline} limit @returns {Keys}
+ * Small jobs are numbered within groups of 500 jobs or 8 MiB, as a node numbers the jobs of a form: after a key and a NUL.
+ * @param {string} key @returns {Keys}
  */
-function jobKeys(connection, key, limit) {
-  const prefix = `${key}`.replace(/^[ \t]+/, "");
-  let first = 0, jobs = 0, bytes = 0, wasSplit = false;
-  return async (index, size) => {
-    const individual = `${prefix}-${index}`;
-    if (size === undefined) return individual;
-    if (jobs === 0 || jobs === 500 || bytes >= 8 << 20) {
-      [first, jobs, bytes] = [index, 0, 0];
-      wasSplit = await connection.call("GET", `/jobs/${segmentOf("key", `key:${individual}`)}`, {}, { limit })
-        .then(Boolean, error => error instanceof Refused ? false : Promise.reject(error));
-    }
+function jobKeys(key) {
+  const prefix = key.replace(/^[ \t]+/, "");
+  let first = 0, jobs = 0, bytes = 0;
+  return (index, size) => {
+    if (size === undefined) return `${prefix}-${index}`;
+    if (jobs === 0 || jobs === 500 || bytes >= 8 << 20) [first, jobs, bytes] = [index, 0, 0];
     jobs++;
     bytes += size;
-    return wasSplit ? individual : `${prefix}-form-${first}\0${jobs}`;
+    return `${prefix}-form-${first}\0${jobs}`;
   };
 }
 
@@ -3551,15 +3532,12 @@ class Cluster {
    * `token`: an API token. `caFile`, in Node.js: the certificate of a private CA, which also makes HTTPS the default.
    * Where these are undefined, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, or else from
    * what `jobnode login` has saved, as in the CLI.
-   * `retryTimeout`: how many seconds to keep retrying a request before throwing; `patience` is its old name.
+   * `retryTimeout`: how many seconds to keep retrying a request before throwing.
    * @param {string | string[]} [nodes] @param {ClusterOptions} [options]
    */
   constructor(nodes = variable("JOBNODE_NODE") || undefined, options = {}) {
-    const { token, caFile = variable("JOBNODE_CA"), patience, retryTimeout = patience ?? 60 } =
-      checked("Cluster", options, ["token", "caFile", "retryTimeout", "patience"]);
-    if (patience !== undefined && variable("NODE_PENDING_DEPRECATION") === "1") {
-      warn("the option patience is now called retryTimeout.");
-    }
+    const { token, caFile = variable("JOBNODE_CA"), retryTimeout = 60 } =
+      checked("Cluster", options, ["token", "caFile", "retryTimeout"]);
     this.#connection = new Connection(nodes, token, caFile, retryTimeout);
   }
 
@@ -3630,7 +3608,7 @@ class Cluster {
     const source = id ? `enqueueMany without a key (${id})` : `enqueueMany with key ${await shortHash(key)}`;
     const limit = new Deadline({ signal });
     /** @type {Keys} */
-    const keys = id ? index => `${prefix}-${index}` : jobKeys(this.#connection, key, limit);
+    const keys = id ? index => `${prefix}-${index}` : jobKeys(key);
     const submission = new Submission(this.#connection, settingsOf(iterations, options), keys, limit);
     const sender = new SenderLease(this.#connection, batch, source);
     // A generator may change a file or a buffer once it is resumed.
@@ -3683,8 +3661,7 @@ class Cluster {
    * @returns {Promise<string[]>}
    */
   async enqueueFiles(paths, iterations, options = {}) {
-    const optionError = findOptionError("enqueueFiles", options, [...JOB_SETTINGS, "exclude", "replace"]);
-    if (optionError) throw new TypeError(optionError);
+    checked("enqueueFiles", options, [...JOB_SETTINGS, "exclude", "replace"]);
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
     const { batch, exclude, replace } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
@@ -3793,9 +3770,7 @@ class Cluster {
    * @param {Handler} handler @param {ProcessOptions} options
    */
   async process(handler, options = {}) {
-    const known = ["concurrency", "count", "batch", "client", "lease", "retryDelay", "onFailure", "signal"];
-    const optionError = findOptionError("process", options, known);
-    if (optionError) throw new TypeError(optionError);
+    checked("process", options, ["concurrency", "count", "batch", "client", "lease", "retryDelay", "onFailure", "signal"]);
     const { concurrency = 1, lease = 60, retryDelay = 1, onFailure } = options;
     const count = options.count ?? Infinity, signal = options.signal ?? new AbortController().signal;
     if (typeof handler !== "function") throw new TypeError("process takes a function, which it calls with each result.");

@@ -48,7 +48,6 @@ import urllib.error
 import urllib.parse
 import urllib.request
 import uuid
-import warnings
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
 from concurrent import futures
@@ -3049,29 +3048,23 @@ class _Submission:
 
 
 class _JobKeys:
-    """The idempotency keys of an `enqueue_many` call. They equal those of 0.13, so that a run that it began can be resumed.
+    """The idempotency keys of an `enqueue_many` call. They must never change, or a resumed call would duplicate its jobs.
 
-    That version sent large jobs individually, and packed small ones into forms of 500 jobs or 8 MiB. A node derives the key of a
-    form's job from the request's key, a NUL and the job's position. A form that a proxy rejected was sent as individual jobs.
+    Small jobs are numbered within groups of 500 jobs or 8 MiB, as a node numbers the jobs of a form: after a key and a NUL.
     """
 
-    def __init__(self, connection: _Connection, key: str) -> None:
-        self._connection = connection
+    def __init__(self, key: str) -> None:
         self._key = key.lstrip(" \t")
         self._first = self._jobs = self._bytes = 0
-        self._was_split = False
 
     def next(self, index: int, size: int | None) -> str:
-        individual = f"{self._key}-{index}"
         if size is None:
-            return individual
+            return f"{self._key}-{index}"
         if self._jobs in (0, 500) or self._bytes >= 8 << 20:
-            self._first, self._jobs, self._bytes, self._was_split = index, 0, 0, False
-            with contextlib.suppress(Refused):
-                self._was_split = bool(self._connection.call("GET", f"/jobs/key:{_to_segment('key', individual)}", {}))
+            self._first, self._jobs, self._bytes = index, 0, 0
         self._jobs += 1
         self._bytes += size
-        return individual if self._was_split else f"{self._key}-form-{self._first}\0{self._jobs}"
+        return f"{self._key}-form-{self._first}\0{self._jobs}"
 
 
 @dataclass(frozen=True)
@@ -3205,17 +3198,14 @@ class Cluster:
     `token` is an API token, and `ca_file` the certificate of a private CA, which also makes HTTPS the default.
     Where these are None, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, or else from what
     `jobnode login` has saved, as in the CLI.
-    `retry_timeout` is how many seconds to keep retrying a request before raising an error; `patience` is its old name.
+    `retry_timeout` is how many seconds to keep retrying a request before raising an error.
     The client is thread-safe, and can be pickled for use in other processes.
     """
 
     def __init__(
         self, node: str | Iterable[str] | None = None, *, token: str | None = None,
-        ca_file: str | os.PathLike[str] | None = None, retry_timeout: float = 60, patience: float | None = None,
+        ca_file: str | os.PathLike[str] | None = None, retry_timeout: float = 60,
     ) -> None:
-        if patience is not None:
-            warnings.warn("patience is now called retry_timeout.", PendingDeprecationWarning, stacklevel=2)
-            retry_timeout = patience
         self._connection = _Connection(node, token, ca_file, retry_timeout)
         # Keys of failed pulls that may have removed results, by process ID, batch and client.
         self._unresolved_pulls: dict[tuple[int, str, str | None], list[str]] = {}
@@ -3283,7 +3273,7 @@ class Cluster:
                     key = f"generated:{self._stopped_senders[slot].pop()}:{uuid.uuid4().hex}"
                 except LookupError:
                     key, is_new = f"generated:{uuid.uuid4().hex[:12]}:{uuid.uuid4().hex}", True
-            keys: Callable[[int, int | None], str] = _JobKeys(self._connection, key).next
+            keys: Callable[[int, int | None], str] = _JobKeys(key).next
             source = f"enqueue_many with key {_short_hash(key)}"
             if generated := _GENERATED_KEY.fullmatch(key):
                 source, prefix = f"enqueue_many without a key ({generated[1]})", generated[2]

@@ -11,8 +11,7 @@ import { copySmall, fileAt, nameOf, readOnce, shortHash } from "./inputs.mjs";
 import { copyOf, count, enumerate, warn } from "./messages.mjs";
 import { escapeName, toName } from "./names.mjs";
 import {
-  checked, findOptionError, JOB_FILTERS, JOB_SETTINGS, OWNER_FILTERS, queryOf, required, scopeOf, segmentOf, SELECTION,
-  settingsOf, sourceOf,
+  checked, JOB_FILTERS, JOB_SETTINGS, OWNER_FILTERS, queryOf, required, scopeOf, segmentOf, SELECTION, settingsOf, sourceOf,
 } from "./options.mjs";
 import { EnqueueError, IncompleteBatch, Refused } from "./public.mjs";
 import { describeIncomplete, describeSender, idOf, reportRun, warnOfContent, warnOfNames, warnOfPause } from "./reports.mjs";
@@ -50,15 +49,12 @@ export class Cluster {
    * `token`: an API token. `caFile`, in Node.js: the certificate of a private CA, which also makes HTTPS the default.
    * Where these are undefined, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, or else from
    * what `jobnode login` has saved, as in the CLI.
-   * `retryTimeout`: how many seconds to keep retrying a request before throwing; `patience` is its old name.
+   * `retryTimeout`: how many seconds to keep retrying a request before throwing.
    * @param {string | string[]} [nodes] @param {ClusterOptions} [options]
    */
   constructor(nodes = variable("JOBNODE_NODE") || undefined, options = {}) {
-    const { token, caFile = variable("JOBNODE_CA"), patience, retryTimeout = patience ?? 60 } =
-      checked("Cluster", options, ["token", "caFile", "retryTimeout", "patience"]);
-    if (patience !== undefined && variable("NODE_PENDING_DEPRECATION") === "1") {
-      warn("the option patience is now called retryTimeout.");
-    }
+    const { token, caFile = variable("JOBNODE_CA"), retryTimeout = 60 } =
+      checked("Cluster", options, ["token", "caFile", "retryTimeout"]);
     this.#connection = new Connection(nodes, token, caFile, retryTimeout);
   }
 
@@ -129,7 +125,7 @@ export class Cluster {
     const source = id ? `enqueueMany without a key (${id})` : `enqueueMany with key ${await shortHash(key)}`;
     const limit = new Deadline({ signal });
     /** @type {Keys} */
-    const keys = id ? index => `${prefix}-${index}` : jobKeys(this.#connection, key, limit);
+    const keys = id ? index => `${prefix}-${index}` : jobKeys(key);
     const submission = new Submission(this.#connection, settingsOf(iterations, options), keys, limit);
     const sender = new SenderLease(this.#connection, batch, source);
     // A generator may change a file or a buffer once it is resumed.
@@ -182,8 +178,7 @@ export class Cluster {
    * @returns {Promise<string[]>}
    */
   async enqueueFiles(paths, iterations, options = {}) {
-    const optionError = findOptionError("enqueueFiles", options, [...JOB_SETTINGS, "exclude", "replace"]);
-    if (optionError) throw new TypeError(optionError);
+    checked("enqueueFiles", options, [...JOB_SETTINGS, "exclude", "replace"]);
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
     const { batch, exclude, replace } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
@@ -292,9 +287,7 @@ export class Cluster {
    * @param {Handler} handler @param {ProcessOptions} options
    */
   async process(handler, options = {}) {
-    const known = ["concurrency", "count", "batch", "client", "lease", "retryDelay", "onFailure", "signal"];
-    const optionError = findOptionError("process", options, known);
-    if (optionError) throw new TypeError(optionError);
+    checked("process", options, ["concurrency", "count", "batch", "client", "lease", "retryDelay", "onFailure", "signal"]);
     const { concurrency = 1, lease = 60, retryDelay = 1, onFailure } = options;
     const count = options.count ?? Infinity, signal = options.signal ?? new AbortController().signal;
     if (typeof handler !== "function") throw new TypeError("process takes a function, which it calls with each result.");

@@ -1,6 +1,5 @@
 // Checking options, and converting them for a request.
 
-import { warn } from "./messages.mjs";
 /** @import { Hash, OwnerFilter, Selection } from "./public.mjs" */
 
 /** A number above 2^53 is printed with its last digits rounded, which is another count. @param {number | string} number */
@@ -38,27 +37,17 @@ export function segmentOf(name, value) {
   return encodeURIComponent(text);
 }
 
-/** @param {string} method @param {unknown} options @param {string[]} known @returns {string | undefined} */
-export function findOptionError(method, options, known) {
-  const names = known.join(", ");
-  if (typeof options !== "object" || !options || Array.isArray(options)) return `${method} takes its options as { ${names} }.`;
-  const unknown = Object.keys(options).find(name => !known.includes(name));
-  return unknown && `${method} has no option "${unknown}". Its options are: ${names}.`;
-}
-
-/** @type {Set<string>} */
-const reportedOptionErrors = new Set();
-
 /**
- * Warns once of an unknown option. The methods that predate 0.12 do not throw, because working programs may pass one.
+ * Returns the options, or throws if one is unknown.
  * @template T @param {string} method @param {T} options @param {string[]} known @returns {T}
  */
 export function checked(method, options, known) {
-  const error = findOptionError(method, options, known);
-  if (error && !reportedOptionErrors.has(error)) {
-    reportedOptionErrors.add(error);
-    warn(error);
+  const names = known.join(", ");
+  if (typeof options !== "object" || !options || Array.isArray(options)) {
+    throw new TypeError(`${method} takes its options as { ${names} }.`);
   }
+  const unknown = Object.keys(options).find(name => !known.includes(name));
+  if (unknown) throw new TypeError(`${method} has no option "${unknown}". Its options are: ${names}.`);
   return options;
 }
 
@@ -69,8 +58,7 @@ export function checked(method, options, known) {
  * @returns {Record<string, string>}
  */
 export function queryOf(method, options, known) {
-  const error = findOptionError(method, options, known);
-  if (error) throw new TypeError(error);
+  checked(method, options, known);
   const filters = /** @type {const} */ (["client", "batch", "search", "state", "dryRunId"]).filter(name => name in options);
   const query = Object.fromEntries(filters.map(name => [name, required(name, options[name])]));
   if ("ids" in options) {

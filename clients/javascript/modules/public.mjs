@@ -142,7 +142,6 @@ import { count, enumerate, messageOf, printable } from "./messages.mjs";
  * @property {string} [token] An API token. The default comes from JOBNODE_TOKEN_FILE or JOBNODE_TOKEN.
  * @property {string | URL} [caFile] In Node.js, the certificate of a private CA. The default is JOBNODE_CA.
  * @property {number} [retryTimeout] How many seconds to keep retrying a request after its first failure. The default is 60.
- * @property {number} [patience] Deprecated: use `retryTimeout`.
  */
 
 /** @typedef {Error & { path: string, code: string }} FileError */

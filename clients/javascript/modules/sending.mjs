@@ -5,11 +5,8 @@ import { binary, isNode, load } from "./environment.mjs";
 import { isTooLarge, toRefused } from "./failures.mjs";
 import { bitsOf, digestOf, isRereadable, readSmall, SMALL_BYTES, withBody } from "./inputs.mjs";
 import { withPath } from "./names.mjs";
-import { segmentOf } from "./options.mjs";
-import { Refused } from "./public.mjs";
 import { idOf, warnOfUnlisted } from "./reports.mjs";
 /** @import { Connection } from "./connection.mjs" */
-/** @import { Deadline } from "./deadlines.mjs" */
 /** @import { Body } from "./exchanges.mjs" */
 /** @import { Input } from "./inputs.mjs" */
 /** @import { FileError } from "./public.mjs" */
@@ -31,27 +28,20 @@ const MAX_SLOW_FILES = 4;
  */
 
 /**
- * The idempotency keys of an `enqueueMany` call. They equal those of 0.13, so that a run that it began can be resumed.
+ * The idempotency keys of an `enqueueMany` call. They must never change, or a resumed call would duplicate its jobs.
  *
- * That version sent large jobs and streams individually, and packed small ones into forms of 500 jobs or 8 MiB. A node derives
- * the key of a form's job from the request's key, a NUL and the job's position. A form that a proxy rejected was sent as
- * individual jobs.
- * @param {Connection} connection @param {string} key @param {Deadline} limit @returns {Keys}
+ * Small jobs are numbered within groups of 500 jobs or 8 MiB, as a node numbers the jobs of a form: after a key and a NUL.
+ * @param {string} key @returns {Keys}
  */
-export function jobKeys(connection, key, limit) {
-  const prefix = `${key}`.replace(/^[ \t]+/, "");
-  let first = 0, jobs = 0, bytes = 0, wasSplit = false;
-  return async (index, size) => {
-    const individual = `${prefix}-${index}`;
-    if (size === undefined) return individual;
-    if (jobs === 0 || jobs === 500 || bytes >= 8 << 20) {
-      [first, jobs, bytes] = [index, 0, 0];
-      wasSplit = await connection.call("GET", `/jobs/${segmentOf("key", `key:${individual}`)}`, {}, { limit })
-        .then(Boolean, error => error instanceof Refused ? false : Promise.reject(error));
-    }
+export function jobKeys(key) {
+  const prefix = key.replace(/^[ \t]+/, "");
+  let first = 0, jobs = 0, bytes = 0;
+  return (index, size) => {
+    if (size === undefined) return `${prefix}-${index}`;
+    if (jobs === 0 || jobs === 500 || bytes >= 8 << 20) [first, jobs, bytes] = [index, 0, 0];
     jobs++;
     bytes += size;
-    return wasSplit ? individual : `${prefix}-form-${first}\0${jobs}`;
+    return `${prefix}-form-${first}\0${jobs}`;
   };
 }
 

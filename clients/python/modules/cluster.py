@@ -11,7 +11,6 @@ import re
 import threading
 import time
 import uuid
-import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
 from typing import Any, TypeVar
 
@@ -47,17 +46,14 @@ class Cluster:
     `token` is an API token, and `ca_file` the certificate of a private CA, which also makes HTTPS the default.
     Where these are None, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, or else from what
     `jobnode login` has saved, as in the CLI.
-    `retry_timeout` is how many seconds to keep retrying a request before raising an error; `patience` is its old name.
+    `retry_timeout` is how many seconds to keep retrying a request before raising an error.
     The client is thread-safe, and can be pickled for use in other processes.
     """
 
     def __init__(
         self, node: str | Iterable[str] | None = None, *, token: str | None = None,
-        ca_file: str | os.PathLike[str] | None = None, retry_timeout: float = 60, patience: float | None = None,
+        ca_file: str | os.PathLike[str] | None = None, retry_timeout: float = 60,
     ) -> None:
-        if patience is not None:
-            warnings.warn("patience is now called retry_timeout.", PendingDeprecationWarning, stacklevel=2)
-            retry_timeout = patience
         self._connection = _Connection(node, token, ca_file, retry_timeout)
         # Keys of failed pulls that may have removed results, by process ID, batch and client.
         self._unresolved_pulls: dict[tuple[int, str, str | None], list[str]] = {}
@@ -125,7 +121,7 @@ class Cluster:
                     key = f"generated:{self._stopped_senders[slot].pop()}:{uuid.uuid4().hex}"
                 except LookupError:
                     key, is_new = f"generated:{uuid.uuid4().hex[:12]}:{uuid.uuid4().hex}", True
-            keys: Callable[[int, int | None], str] = _JobKeys(self._connection, key).next
+            keys: Callable[[int, int | None], str] = _JobKeys(key).next
             source = f"enqueue_many with key {_short_hash(key)}"
             if generated := _GENERATED_KEY.fullmatch(key):
                 source, prefix = f"enqueue_many without a key ({generated[1]})", generated[2]

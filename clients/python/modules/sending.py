@@ -19,7 +19,6 @@ from typing import Any
 
 from .connection import _Connection
 from .failures import _to_refused
-from .fields import _to_segment
 from .messages import _count
 from .public import _DEFAULT_HASH, Data, EnqueueError, Refused
 from .reports import _warn_of_unlisted
@@ -247,29 +246,23 @@ class _Submission:
 
 
 class _JobKeys:
-    """The idempotency keys of an `enqueue_many` call. They equal those of 0.13, so that a run that it began can be resumed.
+    """The idempotency keys of an `enqueue_many` call. They must never change, or a resumed call would duplicate its jobs.
 
-    That version sent large jobs individually, and packed small ones into forms of 500 jobs or 8 MiB. A node derives the key of a
-    form's job from the request's key, a NUL and the job's position. A form that a proxy rejected was sent as individual jobs.
+    Small jobs are numbered within groups of 500 jobs or 8 MiB, as a node numbers the jobs of a form: after a key and a NUL.
     """
 
-    def __init__(self, connection: _Connection, key: str) -> None:
-        self._connection = connection
+    def __init__(self, key: str) -> None:
         self._key = key.lstrip(" \t")
         self._first = self._jobs = self._bytes = 0
-        self._was_split = False
 
     def next(self, index: int, size: int | None) -> str:
-        individual = f"{self._key}-{index}"
         if size is None:
-            return individual
+            return f"{self._key}-{index}"
         if self._jobs in (0, 500) or self._bytes >= 8 << 20:
-            self._first, self._jobs, self._bytes, self._was_split = index, 0, 0, False
-            with contextlib.suppress(Refused):
-                self._was_split = bool(self._connection.call("GET", f"/jobs/key:{_to_segment('key', individual)}", {}))
+            self._first, self._jobs, self._bytes = index, 0, 0
         self._jobs += 1
         self._bytes += size
-        return individual if self._was_split else f"{self._key}-form-{self._first}\0{self._jobs}"
+        return f"{self._key}-form-{self._first}\0{self._jobs}"
 
 
 @dataclass(frozen=True)

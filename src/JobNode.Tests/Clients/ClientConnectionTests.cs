@@ -78,14 +78,11 @@ public sealed class ClientConnectionTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData("py", """jobnode.Cluster("NODE", patience=0).status()""", "retry_timeout")]
-    [InlineData("js", """await new Cluster("NODE", { patience: 0 }).status()""", "retryTimeout")]
-    public async Task Mistakes_and_old_names_get_their_remedy(string language, string code, string successor)
+    [InlineData("py", """jobnode.Cluster("NODE", retry_timeout=0).status()""")]
+    [InlineData("js", """await new Cluster("NODE", { retryTimeout: 0 }).status()""")]
+    public async Task Mistakes_get_their_remedy(string language, string code)
     {
-        string untrusted = await RunAsync(
-            language, code.Replace("NODE", $"https://{Node}"), "PYTHONWARNINGS=default NODE_PENDING_DEPRECATION=1");
-        Assert.Contains($"patience is now called {successor}", untrusted);
-        Assert.Contains("set JOBNODE_CA", untrusted);
+        Assert.Contains("set JOBNODE_CA", await RunAsync(language, code.Replace("NODE", $"https://{Node}")));
 
         // A stack trace quotes the source, so the password must come from elsewhere.
         string fromVariable = code.Replace("\"NODE\"", language == "py" ? "None" : "undefined");

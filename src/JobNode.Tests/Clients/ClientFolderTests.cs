@@ -224,30 +224,25 @@ public sealed class ClientFolderTests : IAsyncLifetime
         Assert.All(await WarningsAsync(), warning => Assert.Contains("stopped sending photos", warning));
     }
 
-    /// <summary>Version 0.13 sent large jobs individually and the others in forms, or individually if a proxy insisted.</summary>
+    /// <summary>Another version may have begun the call, so the keys must never change.</summary>
     [Theory]
-    [InlineData(Python, """
-        jobs = ["a", "x" * (2 << 20), *"b" * 500, "c", "d"]
-        print(*cluster.enqueue_many(jobs, 1, key="k"), *cluster.enqueue_many(["e", "f"], 1, key="proxied"))
-        """)]
+    [InlineData(Python, """print(*cluster.enqueue_many(["a", "x" * (2 << 20), *"b" * 500, "c", "d"], 1, key="k"))""")]
     [InlineData(JavaScript, """
-        const jobs = ["a", "x".repeat(2 << 20), ..."b".repeat(500), "c", "d"];
-        console.log(...await cluster.enqueueMany(jobs, 1, { key: "k" }),
-            ...await cluster.enqueueMany(["e", "f"], 1, { key: "proxied" }));
+        console.log(...await cluster.enqueueMany(["a", "x".repeat(2 << 20), ..."b".repeat(500), "c", "d"], 1, { key: "k" }));
         """)]
-    public async Task A_run_that_version_0_13_began_is_resumed(string program, string code)
+    public async Task A_resumed_call_finds_large_jobs_by_index_and_small_ones_by_their_place_in_a_form(
+        string program, string code)
     {
         static string Lines(string texts) => string.Concat(texts.Select(text => $"{{\"text\":\"{text}\"}}\n"));
 
         string[] first = await SendAsync("/jobs?iterations=1", Lines($"a{new string('b', 499)}"), "k-form-0");
         string[] second = await SendAsync("/jobs?iterations=1", Lines("bc"), "k-form-501");
         string[] large = await SendAsync("/enqueue?iterations=1", new string('x', 2 << 20), "k-1");
-        string[] proxied = await SendAsync("/enqueue?iterations=1", "e", "proxied-0");
 
         string[] ids = (await RunAsync(program, Node, code)).Trim().Split(' ');
 
-        Assert.Equal([first[0], large[0], .. first[1..], .. second, ids[503], proxied[0], ids[505]], ids);
-        Assert.Equal(506, ids.Distinct().Count());
+        Assert.Equal([first[0], large[0], .. first[1..], .. second, ids[503]], ids);
+        Assert.Equal(504, ids.Distinct().Count());
     }
 
     [Theory]

@@ -174,15 +174,22 @@ public sealed class ClientSelectionTests
     }
 
     [Fact]
-    public async Task An_unknown_option_of_an_older_javascript_method_is_reported_once_and_breaks_no_program()
+    public async Task Each_javascript_method_names_an_unknown_option_and_sends_nothing()
     {
-        await using FakeNode node = await FakeNode.StartAsync(_ => "{\"id\":\"1\"}");
-        string output = await RunAsync(
-            JavaScript, node.Address, """for (const x of "xy") await cluster.enqueue(x, 1, { prof: 1 });""");
-        Assert.Equal(
-            "jobnode: enqueue has no option \"prof\". Its options are: name, batch, priority, key, proof, hash, signal.\n",
-            output);
-        Assert.Equal(2, node.Calls.Count);
+        const string Code = """
+            const options = { patience: 1 };
+            const calls = [(async () => new Cluster("NODE", options))(), cluster.enqueue("x", 1, options),
+                cluster.enqueueMany(["x"], 1, options), cluster.enqueueFiles(".", 1, options), cluster.pull(1, options),
+                cluster.process(() => {}, options), cluster.results(1, options).next(), cluster.wait("1", options),
+                cluster.proof("1", options)];
+            for (const { reason } of await Promise.allSettled(calls)) console.log(`${reason}`);
+            """;
+        await using FakeNode node = await FakeNode.StartAsync(_ => "{}");
+
+        string output = await RunAsync(JavaScript, node.Address, Code);
+
+        Assert.Matches(@"^(TypeError: \w+ has no option ""patience""\. Its options are: .+\n){9}$", output);
+        Assert.Empty(node.Calls);
     }
 
     [Theory]
