@@ -15,7 +15,7 @@ export type Result = {
      */
     deliveries?: number;
     /**
-     * Absent if the job has no batch, or the cluster is older than 0.26.
+     * Absent if the job has no batch.
      */
     batch?: string;
     /**
@@ -108,14 +108,13 @@ export type Batch = {
     etaSeconds: number | null;
     senders: Sender[];
     /**
-     * Jobs that a later run has taken off the list. No other figure counts them. Absent up to jobnode
-     * 0.17.
+     * Jobs that a later run has taken off the list. No other figure counts them.
      */
-    superseded?: number;
+    superseded: number;
     /**
-     * Results that have failed at a consumer, superseded or not. Absent up to jobnode 0.29.
+     * Results that have failed at a consumer, superseded or not.
      */
-    awaitingRetry?: number;
+    awaitingRetry: number;
 };
 export type OwnerFilter = {
     client?: string;

@@ -150,7 +150,7 @@ const enumerate = names => names.slice(0, 10).join(", ") + (names.length > 10 ? 
  * @property {string} completedAt
  * @property {string | null} name
  * @property {number} [deliveries] The attempts, including this one, and the pulls of consumers that died. Only with a lease.
- * @property {string} [batch] Absent if the job has no batch, or the cluster is older than 0.26.
+ * @property {string} [batch] Absent if the job has no batch.
  * @property {true} [proof] Present if the job has a proof, which expires with it.
  * @property {true} [canNack] Present if `POST /nack` can hand the result back.
  * @property {true} [leaseExpired] Present if the lease of its previous delivery has expired, so that consumer may have died.
@@ -207,9 +207,8 @@ const enumerate = names => names.slice(0, 10).join(", ") + (names.length > 10 ? 
  * @property {number} progress From 0 to 1.
  * @property {number | null} etaSeconds
  * @property {Sender[]} senders
- * @property {number} [superseded] Jobs that a later run has taken off the list. No other figure counts them. Absent up to jobnode
- *   0.17.
- * @property {number} [awaitingRetry] Results that have failed at a consumer, superseded or not. Absent up to jobnode 0.29.
+ * @property {number} superseded Jobs that a later run has taken off the list. No other figure counts them.
+ * @property {number} awaitingRetry Results that have failed at a consumer, superseded or not.
  */
 
 /**
@@ -1740,8 +1739,8 @@ class Http {
 /** If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats. */
 const OLD_NODE_REPEATS = 20;
 
-/** The versions that this client does not support: those before 0.14. */
-const OUTDATED = /^0\.(\d|1[0-3])\./;
+/** The versions that this client does not support: those before 0.30. */
+const OUTDATED = /^0\.[12]?\d\./;
 
 /**
  * @typedef {Content & { key?: string | Promise<string>, type?: string, size?: number, wait?: number, limit?: Deadline,
@@ -1981,7 +1980,7 @@ class Connection {
     this.#isSupported = !old;
     if (!old) return;
     throw new Refused(501, "node-outdated", `${old.apiAddress ?? old.address} runs jobnode ${old.version}, and this library `
-      + "needs 0.14 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first.");
+      + "needs 0.30 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34.");
   }
 
   /**
@@ -2114,7 +2113,7 @@ const MAX_BLOCKED_MS = MAX_WAITING_MS + 1000;
 /** A pull with an expired result has at most 1 + (expired results taken so far) / SURVIVALS_PER_RESULT results. */
 const SURVIVALS_PER_RESULT = 16;
 
-/** Lets a failure's first retry go ahead of the backlog. A stop must not ask for it: 0.28 cannot open the data after that. */
+/** Lets a failure's first retry go ahead of the backlog. A stop does not ask for that. */
 const FIRST_RETRY_AHEAD = "first-retry-ahead";
 
 /** The "once:" prefix makes the first response final, even if empty, so a delayed duplicate cannot remove results. */
@@ -2169,8 +2168,6 @@ class Pull {
   key = "";
   top = 1;
   lease = 0;
-  /** Whether the cluster is older than 0.28, so that only the end of the lease can return its single result. */
-  returnsByLease = false;
   /** The IDs of all its results. @type {string[]} */
   ids = [];
   /** For each of them, a state such as WAITING. @type {Int32Array} */
@@ -2215,8 +2212,7 @@ class Pull {
 /**
  * Leases results for `process` and `results`, which take each with `next`, and report its end with `finish`.
  *
- * Each pull sends its requests one after another, so that no renewal can overtake the final lease. With `outlastsOutages`, a
- * request that fails while its pull is still open is only worth a warning.
+ * With `outlastsOutages`, a request that fails while its pull is still open is only worth a warning.
  */
 class Consumer {
   #cluster;
@@ -2240,11 +2236,8 @@ class Consumer {
   #closed = new AbortController();
   /** @type {Set<Pull>} */
   #pulls = new Set();
-  /** How many pulls wait for their results. */
-  #polling = 0;
-  #canNack = false;
-  /** A cluster before 0.28 needs a pull for each result, so each idle handler has its own for as long as they find any. */
-  #pullsOverlap = false;
+  /** Whether a pull waits for its results. */
+  #isPolling = false;
   // See `#admit`.
   #expiredTaken = 0;
   #maxTop = Infinity;
@@ -2287,7 +2280,7 @@ class Consumer {
   /**
    * Returns whether a handler's error is a failure, and not the effect of a stop.
    *
-   * Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
+   * Only the first error waits for a stop, so that failures do not slow the handlers down.
    */
   async confirmFailure() {
     if (!this.#hasWaitedForStop) {
@@ -2301,7 +2294,7 @@ class Consumer {
   async next() {
     while (this.#needed > 0 && !this.#stopped.signal.aborted) {
       if (this.#waiting.length === 0) {
-        if (this.#mayPull()) this.#startPull();
+        if (!this.#isPolling && this.#running.size < this.#needed) this.#startPull();
         await new Promise(wake => this.#idle.push(wake));
         continue;
       }
@@ -2386,15 +2379,9 @@ class Consumer {
     if (--pull.unfinished === 0) pull.wake();
   }
 
-  /** A call of `next` asks this before it becomes idle. */
-  #mayPull() {
-    const most = this.#pullsOverlap ? this.#idle.length + 1 : 1;
-    return this.#polling < Math.min(most, this.#needed - this.#running.size);
-  }
-
   #startPull() {
     const pull = new Pull();
-    this.#polling++;
+    this.#isPolling = true;
     this.#pulls.add(pull);
     pull.settled = this.#open(pull).then(() => this.#keep(pull)).catch(error => {
       pull.claim();
@@ -2427,20 +2414,17 @@ class Consumer {
     if (found.length > 0 && this.#renewer === undefined) this.#renewer = await startRenewer();
     // For the same reason as above, earlier successes should be acknowledged first.
     await this.#awaitUpdates();
-    this.#canNack = found.some(result => result.canNack);
-    pull.returnsByLease = found.length === 1 && !this.#canNack;
-    this.#pullsOverlap = pull.returnsByLease;
     pull.ids = found.map(result => result.id);
     pull.states = new Int32Array(new (this.#renewer ? SharedArrayBuffer : ArrayBuffer)(4 * found.length));
     pull.unfinished = found.length;
-    if (found.length > 0) this.#delegateRenewal(pull);
-    if (this.#canNack) {
+    if (found.length > 0) {
+      this.#delegateRenewal(pull);
       const { key, ids, states } = pull;
       this.#delegate(pull, { name: `nack ${key}`, path: "/nack", everyMs: MAX_BLOCKED_MS, jobs: ids, states });
     }
     this.#waiting.push(...found.map((result, index) => ({ pull, index, result })));
     if (!pull.claim()) this.#returnWaiting(entry => entry.pull === pull);
-    this.#polling--;
+    this.#isPolling = false;
     if (signal.aborted) this.stop();
     this.#wakeIdle();
   }
@@ -2467,15 +2451,14 @@ class Consumer {
   async #poll(pull, limit) {
     // The first poll is short, so that an obstacle is reported early.
     for (let checkAt = performance.now() + 1000, wait = 2; !limit.signal?.aborted; await sleep(200, limit.signal)) {
-      // About a second of work. A cluster before 0.28 cannot take single results back, so there each has its own pull.
+      // About a second of work.
       const since = performance.now() - 1000, recent = this.#successTimes.filter(at => at >= since).length;
-      pull.top = this.#canNack ? Math.max(1, Math.floor(Math.min(recent, this.#needed - this.#running.size, this.#maxTop))) : 1;
+      pull.top = Math.max(1, Math.floor(Math.min(recent, this.#needed - this.#running.size, this.#maxTop)));
       pull.key = await newPullKey();
       pull.claim = this.#watchPoll(pull);
       const found = await this.#setLease(pull, this.#lease, limit, wait);
       if (found.length > 0) return found;
       pull.claim();
-      if (this.#polling > 1) break;
       if (performance.now() > checkAt) {
         await this.#warnIfStalled();
         [checkAt, wait] = [performance.now() + 10000, 20];
@@ -2543,14 +2526,10 @@ class Consumer {
 
   /** @param {Pull} pull @param {string[]} ids @param {number} state @param {Deadline} limit @param {string} [prefer] */
   async #handBack(pull, ids, state, limit, prefer) {
-    if (pull.returnsByLease) {
-      await this.#setLease(pull, state === UNSTARTED ? MIN_LEASE : state / 1000, limit);
-      return;
-    }
     const query = state === UNSTARTED ? { unstarted: true } : { delay: `${state}ms` };
     await settle(this.#connection, "/nack", query, ids, { key: pull.key, limit, prefer }).catch(error => {
-      // A failover has led to an older node.
-      if (error.status !== 501 && !isUnknownToNode(error)) throw error;
+      // A leader refuses nacks until it knows that every voter supports them.
+      if (error.status !== 501) throw error;
       warn(`results could not be handed back, so they return when their lease ends: ${error.message}`);
     });
   }
@@ -2570,7 +2549,7 @@ class Consumer {
    * @param {Pull} pull @returns {Pull["claim"]}
    */
   #watchPoll(pull) {
-    if (!this.#renewer || !this.#canNack || this.#running.size === 0) return () => true;
+    if (!this.#renewer || this.#running.size === 0) return () => true;
     const name = `poll ${pull.key}`, claim = new Int32Array(new SharedArrayBuffer(4));
     const postpone = () => this.#delegate(pull, { name, path: this.#pathOf(1, this.#lease), everyMs: MAX_BLOCKED_MS, claim });
     const timer = setInterval(postpone, 1000);
@@ -2899,7 +2878,7 @@ function extensionOf(name) {
  * Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it. Paths are
  * strings with one character per byte, because file names need not be UTF-8.
  *
- * `source` names the paths however they are spelled, and `listSource` exactly these paths, even if they are a wildcard's.
+ * `source` names the paths however they are spelled.
  * @param {(string | URL | Uint8Array)[]} paths @param {string[]} exclude
  */
 async function listFiles(paths, exclude) {
@@ -3009,7 +2988,7 @@ async function listFiles(paths, exclude) {
   const unused = excludes.filter(each => !each.isUsed).map(each => each.pattern);
   if (unused.length > 0) warn(`exclude matches nothing: ${enumerate(unused)}.`);
   const wildcard = roots.length > 1 ? await findWildcard(all) : undefined;
-  return { files, errors, source: await toSource(wildcard ?? roots), listSource: await toSource(roots), findOtherMatches };
+  return { files, errors, source: await toSource(wildcard ?? roots), findOtherMatches };
 }
 
 // ---- handlers.mjs: Running the handlers of `process`. ----
@@ -3175,21 +3154,14 @@ class SenderLease {
    */
   async start(files, { mayBlock = false, isRun = false, replace = false, limit }) {
     if (!this.#batch) return;
-    const query = { lease: "10s", ...files && { files } };
     // By this hash, a cluster without tokens recognizes the machine at a new address.
     const asRun = isRun
       && { run: await newKey(), machine: await shortHash((await load("os")).hostname().split(".")[0].toLowerCase()) };
-    const request = { ...query, ...asRun, ...replace && { replace: "true" } };
+    const query = { lease: "10s", ...files && { files }, ...asRun, ...replace && { replace: "true" } };
     this.#mayBeRegistered = true;
-    const { run, warning } = await this.#send("POST", request, limit).catch(async error => {
+    const { run, warning } = await this.#send("POST", query, limit).catch(error => {
       this.#mayBeRegistered = !isFinal(error);
-      if (!isRun || !["parameter-invalid", "node-outdated"].includes(error.kind)) throw error;
-      if (replace) {
-        throw new Error("replace needs jobnode 0.22 on every voter and on the node that you ask. "
-          + "Upgrade the cluster, or use a new batch.", { cause: error });
-      }
-      await this.#send("POST", query);
-      return { warning: "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed." };
+      throw error;
     });
     if (run) this.origin.run = run;
     if (warning) warn(warning);
@@ -3665,7 +3637,7 @@ class Cluster {
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
     const { batch, exclude, replace } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
-    const { files, errors, source, listSource, findOtherMatches } =
+    const { files, errors, source, findOtherMatches } =
       await listFiles(isOne ? [/** @type {Input} */ (paths)] : [...paths], patterns);
     if (replace && !(batch && source)) throw new TypeError("replace needs a batch, and at least one path to send to it.");
     if (batch && files.length + errors.length === 0) warn(`there are no files to send, so batch ${batch} stays as it is.`);
@@ -3684,8 +3656,6 @@ class Cluster {
       await submission.finish();
       if (errors.length > 0) throw errors[0];
       isAllSent = true;
-      // Up to 0.17, a wildcard's sender was named after its paths.
-      if (batch && listSource !== source) await this.#connection.call("DELETE", "/senders", { batch, source: listSource });
       reportRun(await sender.finish(undefined, otherMatches), batch);
       return submission.accepted;
     } catch (error) {
@@ -3832,12 +3802,10 @@ class Cluster {
 
   /** @param {{ batch: string, client?: string }} source @param {Deadline} limit @returns {Promise<number>} */
   async #countRetries({ batch, client }, limit) {
-    if (batch) {
-      return (await this.#batch(batch, client ? { client } : {}, scopeOf({ allClients: true }), limit)).awaitingRetry ?? 0;
-    }
-    /** @type {{ name: string, awaitingRetry?: number }[]} */
+    if (batch) return (await this.#batch(batch, client ? { client } : {}, scopeOf({ allClients: true }), limit)).awaitingRetry;
+    /** @type {{ name: string, awaitingRetry: number }[]} */
     const rows = await this.#connection.call("GET", "/clients", {}, { limit });
-    return rows.filter(({ name }) => !client || name === client).reduce((sum, row) => sum + (row.awaitingRetry ?? 0), 0);
+    return rows.filter(({ name }) => !client || name === client).reduce((sum, row) => sum + row.awaitingRetry, 0);
   }
 
   /**
@@ -3949,19 +3917,13 @@ class Cluster {
   }
 
   /**
-   * May return more than `filters` select: nodes up to 0.16 can only list all batches at once.
    * @param {Record<string, unknown>} filters @param {Record<string, string>} query @param {Scope} scope
    * @returns {Promise<Batch[]>}
    */
   async #listBatches(filters, query, scope, limit = NO_DEADLINE) {
     const batches = [];
-    try {
-      for await (const page of this.#pages("/batches", { ...query, ...filters, limit: 1000 }, scope, limit)) {
-        batches.push(...page.batches);
-      }
-    } catch (error) {
-      if (!(error instanceof Refused) || error.kind !== "parameter-invalid") throw error;
-      return this.#read("/batches", query, scope, limit);
+    for await (const page of this.#pages("/batches", { ...query, ...filters, limit: 1000 }, scope, limit)) {
+      batches.push(...page.batches);
     }
     return batches.sort((one, other) => one.name < other.name ? -1 : 1);
   }
@@ -4027,7 +3989,7 @@ class Cluster {
         + "To include all, for example because your address has changed, pass allClients: true.");
     }
     const missing = jobs.filter(job => !job.result);
-    // The sender of a list that has changed is a placeholder for older clients.
+    // Leaders up to 0.34 add a placeholder sender to a list that has changed.
     const gaps = changed ? [] : senders.map(describeSender);
     for (const state of ["unfinished", "cancelled"]) {
       const names = missing.filter(job => (job.state === "cancelled") === (state === "cancelled")).map(job => job.name ?? job.id);
@@ -4038,14 +4000,13 @@ class Cluster {
       gaps.push("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.");
     }
     if (suspect) gaps.push(suspect);
-    // Nodes up to 0.17 give no verdict, only its reasons.
-    if (gaps.length === 0 && complete === false) gaps.push("It changed while it was read: repeat the call.");
+    if (gaps.length === 0 && !complete) gaps.push("It changed while it was read: repeat the call.");
     if (gaps.length > 0) {
       throw new IncompleteBatch(`Batch ${name} is incomplete. ${gaps.join(" ")}`, results, missing.map(job => job.id));
     }
-    if (options.pull) await this.ack(jobs.filter(job => job.state === "completed").map(job => job.id));
-    // Nodes up to 0.17 have no superseded jobs.
-    if (options.pull && complete !== undefined) await this.#pullSuperseded({ batch: name, ...query }, scope);
+    if (!options.pull) return results;
+    await this.ack(jobs.filter(job => job.state === "completed").map(job => job.id));
+    await this.#pullSuperseded({ batch: name, ...query }, scope);
     return results;
   }
 

@@ -1063,8 +1063,7 @@ def _to_batch(found: dict[str, Any]) -> Batch:
     figures = {name: found[name] for name in ("total", "pending", "paused", "completed", "pulled", "cancelled", "expired")}
     return Batch(
         found["name"], found["state"], tuple(found["owners"]), progress=found["progress"], eta_seconds=found["etaSeconds"],
-        senders=_to_senders(found), superseded=found.get("superseded", 0), awaiting_retry=found.get("awaitingRetry", 0),
-        **figures)
+        senders=_to_senders(found), superseded=found["superseded"], awaiting_retry=found["awaitingRetry"], **figures)
 
 
 def _to_senders(found: dict[str, Any]) -> tuple[Sender, ...]:
@@ -1491,7 +1490,7 @@ def _extension_of(name: bytes) -> bytes:
 class _InputFiles:
     """Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it.
 
-    `source` names the paths however they are spelled, and `list_source` exactly these paths, even if they are a wildcard's.
+    `source` names the paths however they are spelled.
     """
 
     def __init__(self, paths: list[bytes], exclude: list[bytes]) -> None:
@@ -1505,7 +1504,6 @@ class _InputFiles:
             with contextlib.suppress(OSError):
                 self._outputs.append(os.fstat(descriptor))
         self._roots = roots = list(map(self._add, paths))
-        self.list_source = _to_source(roots)
         self.source = _to_source(len(roots) > 1 and self._find_wildcard(paths) or roots)
         if links := [_escape(link) for link in sorted(self._links)]:
             _warn(f"skipped {_count(len(links), 'symbolic link')}: {_enumerate(links)}.")
@@ -1991,8 +1989,8 @@ def _start_probe(probe: Callable[[], None]) -> threading.Thread:
 # If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats.
 _OLD_NODE_REPEATS = 20
 
-# The versions that this client does not support: those before 0.14.
-_OUTDATED = re.compile(r"0\.(\d|1[0-3])\.")
+# The versions that this client does not support: those before 0.30.
+_OUTDATED = re.compile(r"0\.[12]?\d\.")
 
 
 class _Connection:
@@ -2214,8 +2212,8 @@ class _Connection:
             if node.get("alive") and _OUTDATED.match(node["version"]):
                 self._is_supported = False
                 raise Refused(501, "node-outdated", (
-                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.14 or "
-                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first."))
+                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.30 or "
+                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34."))
         self._is_supported = True
 
     def _is_mostly_upgraded(self, limit: _Deadline) -> bool:
@@ -2279,7 +2277,7 @@ class _Nack:
 
     # In seconds. None if they were not started, so that their delivery does not count.
     delay: float | None = None
-    # Only a failure asks for a retry ahead of the backlog. A stop must not, since 0.28 cannot open the data after that.
+    # Only a failure asks for a retry ahead of the backlog, and a stop does not.
     has_failed: bool = False
 
 
@@ -2296,9 +2294,6 @@ class _Pull:
     # The IDs that are still to be handed back.
     returned: dict[_Nack, list[str]] = field(default_factory=dict)
     lease: float = 0
-    # What the node has answered.
-    size: int = 0
-    can_nack: bool = False
     # The IDs of the results whose previous lease has expired.
     expired: set[str] = field(default_factory=set)
     # Of the request in progress.
@@ -2342,7 +2337,7 @@ class _Queue(Protocol):
 class _Consumer:
     """Leases results for `process` and `results`, which take each with `next`, and report its end with `finish`.
 
-    Each pull has a thread that sends all its requests, so that no renewal can overtake the final lease.
+    Each pull has a thread that sends all its requests.
     With `outlasts_outages`, a request that fails while its pull is still open is only worth a warning.
     """
 
@@ -2368,12 +2363,8 @@ class _Consumer:
         self._changed = threading.Condition()
         self._needed = count
         self._pulls: list[_Pull] = []
-        # How many pulls wait for their results, and how many handlers do.
-        self._polling = 0
-        self._idle = 0
-        self._can_nack = False
-        # A cluster before 0.28 needs a pull for each result, so each idle handler has its own for as long as they find any.
-        self._pulls_overlap = False
+        # Whether a pull waits for its results.
+        self._is_polling = False
         # See `_admit`.
         self._expired_taken = 0
         self._max_top = math.inf
@@ -2390,7 +2381,7 @@ class _Consumer:
     def confirm_failure(self) -> bool:
         """Returns whether a handler's error is a failure, and not the effect of a stop.
 
-        Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
+        Only the first error waits for a stop, so that failures do not slow the handlers down.
         """
         if not self._has_waited_for_stop and not self.is_stopping:
             self._stopped.wait(_STOP_GRACE_SECONDS)
@@ -2415,14 +2406,10 @@ class _Consumer:
                     self._running[id(result)] = pull
                     return result
                 else:
-                    self._idle += 1
-                    try:
-                        while self._may_pull():
-                            self._start_pull()
-                        # The caller's event cannot notify this condition.
-                        self._changed.wait(0.1)
-                    finally:
-                        self._idle -= 1
+                    if not self._is_polling and len(self._running) < self._needed:
+                        self._start_pull()
+                    # The caller's event cannot notify this condition.
+                    self._changed.wait(0.1)
         return None
 
     def finish(self, result: Result, delay: float | None, has_failed: bool = False) -> None:
@@ -2502,12 +2489,9 @@ class _Consumer:
         if not pull.unfinished:
             pull.ended.set()
 
-    def _may_pull(self) -> bool:
-        return self._polling < min(self._idle if self._pulls_overlap else 1, self._needed - len(self._running))
-
     def _start_pull(self) -> None:
         pull = _Pull(lease=self._lease)
-        self._polling += 1
+        self._is_polling = True
         self._pulls.append(pull)
         threading.Thread(target=self._run, args=[pull], name="jobnode pull", daemon=True).start()
 
@@ -2551,12 +2535,10 @@ class _Consumer:
             earlier.settled.wait(max(0, end - time.monotonic()))
         with self._changed:
             pull.unfinished = {result.id: result for result in found}
-            self._can_nack = pull.can_nack
-            self._pulls_overlap = bool(found) and not pull.can_nack
             if not found:
                 pull.ended.set()
             self._waiting.extend((pull, result) for result in found)
-            self._polling -= 1
+            self._is_polling = False
             if self._stopped.is_set():
                 self.stop()
             # One more handler starts the next pull.
@@ -2583,17 +2565,15 @@ class _Consumer:
         check_at, wait = time.monotonic() + 1, 2
         while not self._stopped.is_set():
             with self._changed:
-                # About a second of work. A cluster before 0.28 cannot take single results back, so there each has its own pull.
+                # About a second of work.
                 since = time.monotonic() - 1
                 recent = sum(at >= since for at in self._success_times)
                 most = min(recent, self._needed - len(self._running), self._max_top)
-                pull.top = max(1, int(most)) if self._can_nack else 1
+                pull.top = max(1, int(most))
             pull.key = _new_pull_key()
             if found := self._set_lease(pull, self._lease, _Deadline(abort=self._stopped), wait):
                 return found
             pull.key = ""
-            if self._polling > 1:
-                break
             if time.monotonic() > check_at:
                 self._warn_if_stalled()
                 check_at, wait = time.monotonic() + 10, 20
@@ -2639,16 +2619,13 @@ class _Consumer:
                 del pull.returned[nack][:len(ids)]
 
     def _hand_back(self, pull: _Pull, ids: list[str], nack: _Nack, limit: _Deadline) -> None:
-        if pull.size == 1 and not pull.can_nack:
-            self._set_lease(pull, nack.delay or _MIN_LEASE_SECONDS, limit)
-            return
         query = {"unstarted": "true"} if nack.delay is None else {"delay": _to_time(nack.delay)}
         try:
             with pull.sending(limit):
                 _settle(self._connection, "/nack", query, ids, pull.key, "first-retry-ahead" if nack.has_failed else "")
         except Refused as rejection:
-            # A failover has led to an older node.
-            if rejection.status != 501 and not _is_unknown_to_node(rejection):
+            # A leader refuses nacks until it knows that every voter supports them.
+            if rejection.status != 501:
                 raise
             _warn(f"results could not be handed back, so they return when their lease ends: {rejection}")
 
@@ -2679,7 +2656,7 @@ class _Consumer:
         if name:
             return self._cluster._batch(name, _Scope(self._connection, client, True), limit).awaiting_retry
         rows = self._connection.call("GET", "/clients", {}, limit=limit)
-        return sum(row.get("awaitingRetry", 0) for row in rows if client is _UNSET or row["name"] == client)
+        return sum(row["awaitingRetry"] for row in rows if client is _UNSET or row["name"] == client)
 
     def _find_stall(self, limit: _Deadline) -> str:
         """Says why results may never come, or returns an empty string."""
@@ -2712,10 +2689,8 @@ def _pull(connection: _Connection, top: int, source: dict[str, str], lease: floa
     found = connection.call(
         "POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait, limit=pull.limit if pull else _NO_DEADLINE,
         is_upkeep=bool(pull))
-    if pull and found and not pull.size:
-        pull.size = len(found)
-        pull.can_nack = "canNack" in found[0]
-        pull.expired = {each["id"] for each in found if "leaseExpired" in each}
+    if pull:
+        pull.expired.update(each["id"] for each in found if "leaseExpired" in each)
     return list(map(_to_result, found))
 
 
@@ -2760,23 +2735,17 @@ class _SenderLease:
         """Returns the parameters that tie a file to this sender. A finished run supersedes the earlier ones of its source."""
         if self._batch:
             query: dict[str, Any] = {"lease": "10s", **({"files": files} if files else {})}
-            # By this hash, a cluster without tokens recognizes the machine at a new address.
-            run = {"run": uuid.uuid4().hex, "machine": _short_hash(socket.gethostname().split(".")[0].lower())} if is_run else {}
+            if is_run:
+                # By this hash, a cluster without tokens recognizes the machine at a new address.
+                query.update(run=uuid.uuid4().hex, machine=_short_hash(socket.gethostname().split(".")[0].lower()))
             if replace:
-                run["replace"] = "true"
+                query["replace"] = "true"
             self._may_be_registered = True
             try:
-                begun = self._send("POST", {**query, **run})
+                begun = self._send("POST", query)
             except Refused as rejection:
                 self._may_be_registered = not _is_final(rejection)
-                if not is_run or rejection.kind not in ("parameter-invalid", "node-outdated"):
-                    raise
-                if replace:
-                    raise RuntimeError("replace needs jobnode 0.22 on every voter and on the node that you ask. "
-                                       "Upgrade the cluster, or use a new batch.") from rejection
-                self._send("POST", query)
-                begun = {"warning": (
-                    "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.")}
+                raise
             if "run" in begun:
                 self._origin["run"] = begun["run"]
             self._is_registered = True
@@ -3342,9 +3311,6 @@ class Cluster:
                     submission.add(_to_name(file), _RawPath(file), is_stable=True, path=_escape(path))
             if not errors:
                 summary = "Enqueued {}, but could not finish the run"
-                if batch and inputs.list_source != inputs.source:
-                    # Up to 0.17, a wildcard's sender was named after its paths.
-                    self._connection.call("DELETE", "/senders", {"batch": batch, "source": inputs.list_source})
                 _report_run(sender.finish(prefer=other_matches), batch)
                 return [job for job in submission.ids if job]
         except Exception as error:
@@ -3589,7 +3555,7 @@ class Cluster:
             _warn(f"this list has only your part of batch {name}, which has jobs of {_enumerate(list(whole.owners))}. "
                   "To include all, for example because your address has changed, pass all_clients=True.")
         missing = [job for job in jobs if not job["result"]]
-        # The sender of a list that has changed is a placeholder for older clients.
+        # Leaders up to 0.34 add a placeholder sender to a list that has changed.
         gaps = [] if pages[-1].get("changed") else [_describe_sender(sender) for sender in _to_senders(pages[-1])]
         for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
             if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
@@ -3600,15 +3566,12 @@ class Cluster:
             gaps.append("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.")
         if suspect := pages[-1].get("suspect"):
             gaps.append(suspect)
-        # Nodes up to 0.17 give no verdict, only its reasons.
-        if not gaps and pages[-1].get("complete") is False:
+        if not gaps and not pages[-1]["complete"]:
             gaps.append("It changed while it was read: repeat the call.")
         if gaps:
             raise IncompleteBatch(f"Batch {name} is incomplete. {' '.join(gaps)}", results, (job["id"] for job in missing))
         if pull:
             self.ack(job["id"] for job in jobs if job["state"] == "completed")
-        # Nodes up to 0.17 have no superseded jobs.
-        if pull and "complete" in pages[-1]:
             self._pull_superseded(name, scope, client)
         return results
 
@@ -3668,14 +3631,8 @@ class Cluster:
             yield page
 
     def _list_batches(self, filters: dict[str, str], scope: _Scope, limit: _Deadline) -> list[Batch]:
-        """May return more than `filters` select: nodes up to 0.16 can only list all batches at once."""
-        try:
-            pages = self._pages("/batches", {**filters, "limit": "1000"}, scope, limit)
-            batches = [_to_batch(found) for page in pages for found in page["batches"]]
-        except Refused as rejection:
-            if rejection.kind != "parameter-invalid":
-                raise
-            batches = list(map(_to_batch, scope.get("/batches", {}, limit)))
+        pages = self._pages("/batches", {**filters, "limit": "1000"}, scope, limit)
+        batches = [_to_batch(found) for page in pages for found in page["batches"]]
         return sorted(batches, key=lambda batch: batch.name.encode("utf-16-be"))
 
     def _batch(self, name: str, scope: _Scope, limit: _Deadline) -> Batch:

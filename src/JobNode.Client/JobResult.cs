@@ -20,7 +20,7 @@ public sealed record JobResult
     /// <summary>The job's name, if it has one.</summary>
     public string? Name { get; init; }
 
-    /// <summary>The job's batch, if it has one. A pull from a cluster before 0.26 leaves it null.</summary>
+    /// <summary>The job's batch, if it has one.</summary>
     public string? Batch { get; init; }
 
     /// <summary>

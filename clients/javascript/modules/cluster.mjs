@@ -182,7 +182,7 @@ export class Cluster {
     if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
     const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
     const { batch, exclude, replace } = options, patterns = typeof exclude === "string" ? [exclude] : [...exclude ?? []];
-    const { files, errors, source, listSource, findOtherMatches } =
+    const { files, errors, source, findOtherMatches } =
       await listFiles(isOne ? [/** @type {Input} */ (paths)] : [...paths], patterns);
     if (replace && !(batch && source)) throw new TypeError("replace needs a batch, and at least one path to send to it.");
     if (batch && files.length + errors.length === 0) warn(`there are no files to send, so batch ${batch} stays as it is.`);
@@ -201,8 +201,6 @@ export class Cluster {
       await submission.finish();
       if (errors.length > 0) throw errors[0];
       isAllSent = true;
-      // Up to 0.17, a wildcard's sender was named after its paths.
-      if (batch && listSource !== source) await this.#connection.call("DELETE", "/senders", { batch, source: listSource });
       reportRun(await sender.finish(undefined, otherMatches), batch);
       return submission.accepted;
     } catch (error) {
@@ -349,12 +347,10 @@ export class Cluster {
 
   /** @param {{ batch: string, client?: string }} source @param {Deadline} limit @returns {Promise<number>} */
   async #countRetries({ batch, client }, limit) {
-    if (batch) {
-      return (await this.#batch(batch, client ? { client } : {}, scopeOf({ allClients: true }), limit)).awaitingRetry ?? 0;
-    }
-    /** @type {{ name: string, awaitingRetry?: number }[]} */
+    if (batch) return (await this.#batch(batch, client ? { client } : {}, scopeOf({ allClients: true }), limit)).awaitingRetry;
+    /** @type {{ name: string, awaitingRetry: number }[]} */
     const rows = await this.#connection.call("GET", "/clients", {}, { limit });
-    return rows.filter(({ name }) => !client || name === client).reduce((sum, row) => sum + (row.awaitingRetry ?? 0), 0);
+    return rows.filter(({ name }) => !client || name === client).reduce((sum, row) => sum + row.awaitingRetry, 0);
   }
 
   /**
@@ -466,19 +462,13 @@ export class Cluster {
   }
 
   /**
-   * May return more than `filters` select: nodes up to 0.16 can only list all batches at once.
    * @param {Record<string, unknown>} filters @param {Record<string, string>} query @param {Scope} scope
    * @returns {Promise<Batch[]>}
    */
   async #listBatches(filters, query, scope, limit = NO_DEADLINE) {
     const batches = [];
-    try {
-      for await (const page of this.#pages("/batches", { ...query, ...filters, limit: 1000 }, scope, limit)) {
-        batches.push(...page.batches);
-      }
-    } catch (error) {
-      if (!(error instanceof Refused) || error.kind !== "parameter-invalid") throw error;
-      return this.#read("/batches", query, scope, limit);
+    for await (const page of this.#pages("/batches", { ...query, ...filters, limit: 1000 }, scope, limit)) {
+      batches.push(...page.batches);
     }
     return batches.sort((one, other) => one.name < other.name ? -1 : 1);
   }
@@ -544,7 +534,7 @@ export class Cluster {
         + "To include all, for example because your address has changed, pass allClients: true.");
     }
     const missing = jobs.filter(job => !job.result);
-    // The sender of a list that has changed is a placeholder for older clients.
+    // Leaders up to 0.34 add a placeholder sender to a list that has changed.
     const gaps = changed ? [] : senders.map(describeSender);
     for (const state of ["unfinished", "cancelled"]) {
       const names = missing.filter(job => (job.state === "cancelled") === (state === "cancelled")).map(job => job.name ?? job.id);
@@ -555,14 +545,13 @@ export class Cluster {
       gaps.push("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.");
     }
     if (suspect) gaps.push(suspect);
-    // Nodes up to 0.17 give no verdict, only its reasons.
-    if (gaps.length === 0 && complete === false) gaps.push("It changed while it was read: repeat the call.");
+    if (gaps.length === 0 && !complete) gaps.push("It changed while it was read: repeat the call.");
     if (gaps.length > 0) {
       throw new IncompleteBatch(`Batch ${name} is incomplete. ${gaps.join(" ")}`, results, missing.map(job => job.id));
     }
-    if (options.pull) await this.ack(jobs.filter(job => job.state === "completed").map(job => job.id));
-    // Nodes up to 0.17 have no superseded jobs.
-    if (options.pull && complete !== undefined) await this.#pullSuperseded({ batch: name, ...query }, scope);
+    if (!options.pull) return results;
+    await this.ack(jobs.filter(job => job.state === "completed").map(job => job.id));
+    await this.#pullSuperseded({ batch: name, ...query }, scope);
     return results;
   }
 

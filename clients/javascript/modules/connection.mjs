@@ -22,8 +22,8 @@ import { Http, toHeaders } from "./transport.mjs";
 /** If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats. */
 const OLD_NODE_REPEATS = 20;
 
-/** The versions that this client does not support: those before 0.14. */
-const OUTDATED = /^0\.(\d|1[0-3])\./;
+/** The versions that this client does not support: those before 0.30. */
+const OUTDATED = /^0\.[12]?\d\./;
 
 /**
  * @typedef {Content & { key?: string | Promise<string>, type?: string, size?: number, wait?: number, limit?: Deadline,
@@ -263,7 +263,7 @@ export class Connection {
     this.#isSupported = !old;
     if (!old) return;
     throw new Refused(501, "node-outdated", `${old.apiAddress ?? old.address} runs jobnode ${old.version}, and this library `
-      + "needs 0.14 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first.");
+      + "needs 0.30 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34.");
   }
 
   /**

@@ -2,7 +2,7 @@
 
 import { Deadline, onAbort, sleep, within } from "./deadlines.mjs";
 import { newKey } from "./environment.mjs";
-import { isTooLarge, isUnknownToNode } from "./failures.mjs";
+import { isTooLarge } from "./failures.mjs";
 import { count, messageOf, warn } from "./messages.mjs";
 import { time, toQuery } from "./options.mjs";
 import { NOTHING_TO_RETURN, startRenewer, UNSTARTED, WAITING } from "./renewer.mjs";
@@ -28,7 +28,7 @@ const MAX_BLOCKED_MS = MAX_WAITING_MS + 1000;
 /** A pull with an expired result has at most 1 + (expired results taken so far) / SURVIVALS_PER_RESULT results. */
 const SURVIVALS_PER_RESULT = 16;
 
-/** Lets a failure's first retry go ahead of the backlog. A stop must not ask for it: 0.28 cannot open the data after that. */
+/** Lets a failure's first retry go ahead of the backlog. A stop does not ask for that. */
 const FIRST_RETRY_AHEAD = "first-retry-ahead";
 
 /** The "once:" prefix makes the first response final, even if empty, so a delayed duplicate cannot remove results. */
@@ -83,8 +83,6 @@ class Pull {
   key = "";
   top = 1;
   lease = 0;
-  /** Whether the cluster is older than 0.28, so that only the end of the lease can return its single result. */
-  returnsByLease = false;
   /** The IDs of all its results. @type {string[]} */
   ids = [];
   /** For each of them, a state such as WAITING. @type {Int32Array} */
@@ -129,8 +127,7 @@ class Pull {
 /**
  * Leases results for `process` and `results`, which take each with `next`, and report its end with `finish`.
  *
- * Each pull sends its requests one after another, so that no renewal can overtake the final lease. With `outlastsOutages`, a
- * request that fails while its pull is still open is only worth a warning.
+ * With `outlastsOutages`, a request that fails while its pull is still open is only worth a warning.
  */
 export class Consumer {
   #cluster;
@@ -154,11 +151,8 @@ export class Consumer {
   #closed = new AbortController();
   /** @type {Set<Pull>} */
   #pulls = new Set();
-  /** How many pulls wait for their results. */
-  #polling = 0;
-  #canNack = false;
-  /** A cluster before 0.28 needs a pull for each result, so each idle handler has its own for as long as they find any. */
-  #pullsOverlap = false;
+  /** Whether a pull waits for its results. */
+  #isPolling = false;
   // See `#admit`.
   #expiredTaken = 0;
   #maxTop = Infinity;
@@ -201,7 +195,7 @@ export class Consumer {
   /**
    * Returns whether a handler's error is a failure, and not the effect of a stop.
    *
-   * Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
+   * Only the first error waits for a stop, so that failures do not slow the handlers down.
    */
   async confirmFailure() {
     if (!this.#hasWaitedForStop) {
@@ -215,7 +209,7 @@ export class Consumer {
   async next() {
     while (this.#needed > 0 && !this.#stopped.signal.aborted) {
       if (this.#waiting.length === 0) {
-        if (this.#mayPull()) this.#startPull();
+        if (!this.#isPolling && this.#running.size < this.#needed) this.#startPull();
         await new Promise(wake => this.#idle.push(wake));
         continue;
       }
@@ -300,15 +294,9 @@ export class Consumer {
     if (--pull.unfinished === 0) pull.wake();
   }
 
-  /** A call of `next` asks this before it becomes idle. */
-  #mayPull() {
-    const most = this.#pullsOverlap ? this.#idle.length + 1 : 1;
-    return this.#polling < Math.min(most, this.#needed - this.#running.size);
-  }
-
   #startPull() {
     const pull = new Pull();
-    this.#polling++;
+    this.#isPolling = true;
     this.#pulls.add(pull);
     pull.settled = this.#open(pull).then(() => this.#keep(pull)).catch(error => {
       pull.claim();
@@ -341,20 +329,17 @@ export class Consumer {
     if (found.length > 0 && this.#renewer === undefined) this.#renewer = await startRenewer();
     // For the same reason as above, earlier successes should be acknowledged first.
     await this.#awaitUpdates();
-    this.#canNack = found.some(result => result.canNack);
-    pull.returnsByLease = found.length === 1 && !this.#canNack;
-    this.#pullsOverlap = pull.returnsByLease;
     pull.ids = found.map(result => result.id);
     pull.states = new Int32Array(new (this.#renewer ? SharedArrayBuffer : ArrayBuffer)(4 * found.length));
     pull.unfinished = found.length;
-    if (found.length > 0) this.#delegateRenewal(pull);
-    if (this.#canNack) {
+    if (found.length > 0) {
+      this.#delegateRenewal(pull);
       const { key, ids, states } = pull;
       this.#delegate(pull, { name: `nack ${key}`, path: "/nack", everyMs: MAX_BLOCKED_MS, jobs: ids, states });
     }
     this.#waiting.push(...found.map((result, index) => ({ pull, index, result })));
     if (!pull.claim()) this.#returnWaiting(entry => entry.pull === pull);
-    this.#polling--;
+    this.#isPolling = false;
     if (signal.aborted) this.stop();
     this.#wakeIdle();
   }
@@ -381,15 +366,14 @@ export class Consumer {
   async #poll(pull, limit) {
     // The first poll is short, so that an obstacle is reported early.
     for (let checkAt = performance.now() + 1000, wait = 2; !limit.signal?.aborted; await sleep(200, limit.signal)) {
-      // About a second of work. A cluster before 0.28 cannot take single results back, so there each has its own pull.
+      // About a second of work.
       const since = performance.now() - 1000, recent = this.#successTimes.filter(at => at >= since).length;
-      pull.top = this.#canNack ? Math.max(1, Math.floor(Math.min(recent, this.#needed - this.#running.size, this.#maxTop))) : 1;
+      pull.top = Math.max(1, Math.floor(Math.min(recent, this.#needed - this.#running.size, this.#maxTop)));
       pull.key = await newPullKey();
       pull.claim = this.#watchPoll(pull);
       const found = await this.#setLease(pull, this.#lease, limit, wait);
       if (found.length > 0) return found;
       pull.claim();
-      if (this.#polling > 1) break;
       if (performance.now() > checkAt) {
         await this.#warnIfStalled();
         [checkAt, wait] = [performance.now() + 10000, 20];
@@ -457,14 +441,10 @@ export class Consumer {
 
   /** @param {Pull} pull @param {string[]} ids @param {number} state @param {Deadline} limit @param {string} [prefer] */
   async #handBack(pull, ids, state, limit, prefer) {
-    if (pull.returnsByLease) {
-      await this.#setLease(pull, state === UNSTARTED ? MIN_LEASE : state / 1000, limit);
-      return;
-    }
     const query = state === UNSTARTED ? { unstarted: true } : { delay: `${state}ms` };
     await settle(this.#connection, "/nack", query, ids, { key: pull.key, limit, prefer }).catch(error => {
-      // A failover has led to an older node.
-      if (error.status !== 501 && !isUnknownToNode(error)) throw error;
+      // A leader refuses nacks until it knows that every voter supports them.
+      if (error.status !== 501) throw error;
       warn(`results could not be handed back, so they return when their lease ends: ${error.message}`);
     });
   }
@@ -484,7 +464,7 @@ export class Consumer {
    * @param {Pull} pull @returns {Pull["claim"]}
    */
   #watchPoll(pull) {
-    if (!this.#renewer || !this.#canNack || this.#running.size === 0) return () => true;
+    if (!this.#renewer || this.#running.size === 0) return () => true;
     const name = `poll ${pull.key}`, claim = new Int32Array(new SharedArrayBuffer(4));
     const postpone = () => this.#delegate(pull, { name, path: this.#pathOf(1, this.#lease), everyMs: MAX_BLOCKED_MS, claim });
     const timer = setInterval(postpone, 1000);

@@ -20,7 +20,7 @@ function extensionOf(name) {
  * Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it. Paths are
  * strings with one character per byte, because file names need not be UTF-8.
  *
- * `source` names the paths however they are spelled, and `listSource` exactly these paths, even if they are a wildcard's.
+ * `source` names the paths however they are spelled.
  * @param {(string | URL | Uint8Array)[]} paths @param {string[]} exclude
  */
 export async function listFiles(paths, exclude) {
@@ -130,5 +130,5 @@ export async function listFiles(paths, exclude) {
   const unused = excludes.filter(each => !each.isUsed).map(each => each.pattern);
   if (unused.length > 0) warn(`exclude matches nothing: ${enumerate(unused)}.`);
   const wildcard = roots.length > 1 ? await findWildcard(all) : undefined;
-  return { files, errors, source: await toSource(wildcard ?? roots), listSource: await toSource(roots), findOtherMatches };
+  return { files, errors, source: await toSource(wildcard ?? roots), findOtherMatches };
 }

@@ -14,7 +14,7 @@ import { count, enumerate, messageOf, printable } from "./messages.mjs";
  * @property {string} completedAt
  * @property {string | null} name
  * @property {number} [deliveries] The attempts, including this one, and the pulls of consumers that died. Only with a lease.
- * @property {string} [batch] Absent if the job has no batch, or the cluster is older than 0.26.
+ * @property {string} [batch] Absent if the job has no batch.
  * @property {true} [proof] Present if the job has a proof, which expires with it.
  * @property {true} [canNack] Present if `POST /nack` can hand the result back.
  * @property {true} [leaseExpired] Present if the lease of its previous delivery has expired, so that consumer may have died.
@@ -71,9 +71,8 @@ import { count, enumerate, messageOf, printable } from "./messages.mjs";
  * @property {number} progress From 0 to 1.
  * @property {number | null} etaSeconds
  * @property {Sender[]} senders
- * @property {number} [superseded] Jobs that a later run has taken off the list. No other figure counts them. Absent up to jobnode
- *   0.17.
- * @property {number} [awaitingRetry] Results that have failed at a consumer, superseded or not. Absent up to jobnode 0.29.
+ * @property {number} superseded Jobs that a later run has taken off the list. No other figure counts them.
+ * @property {number} awaitingRetry Results that have failed at a consumer, superseded or not.
  */
 
 /**

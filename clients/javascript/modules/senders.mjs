@@ -39,21 +39,14 @@ export class SenderLease {
    */
   async start(files, { mayBlock = false, isRun = false, replace = false, limit }) {
     if (!this.#batch) return;
-    const query = { lease: "10s", ...files && { files } };
     // By this hash, a cluster without tokens recognizes the machine at a new address.
     const asRun = isRun
       && { run: await newKey(), machine: await shortHash((await load("os")).hostname().split(".")[0].toLowerCase()) };
-    const request = { ...query, ...asRun, ...replace && { replace: "true" } };
+    const query = { lease: "10s", ...files && { files }, ...asRun, ...replace && { replace: "true" } };
     this.#mayBeRegistered = true;
-    const { run, warning } = await this.#send("POST", request, limit).catch(async error => {
+    const { run, warning } = await this.#send("POST", query, limit).catch(error => {
       this.#mayBeRegistered = !isFinal(error);
-      if (!isRun || !["parameter-invalid", "node-outdated"].includes(error.kind)) throw error;
-      if (replace) {
-        throw new Error("replace needs jobnode 0.22 on every voter and on the node that you ask. "
-          + "Upgrade the cluster, or use a new batch.", { cause: error });
-      }
-      await this.#send("POST", query);
-      return { warning: "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed." };
+      throw error;
     });
     if (run) this.origin.run = run;
     if (warning) warn(warning);

@@ -190,9 +190,6 @@ class Cluster:
                     submission.add(_to_name(file), _RawPath(file), is_stable=True, path=_escape(path))
             if not errors:
                 summary = "Enqueued {}, but could not finish the run"
-                if batch and inputs.list_source != inputs.source:
-                    # Up to 0.17, a wildcard's sender was named after its paths.
-                    self._connection.call("DELETE", "/senders", {"batch": batch, "source": inputs.list_source})
                 _report_run(sender.finish(prefer=other_matches), batch)
                 return [job for job in submission.ids if job]
         except Exception as error:
@@ -437,7 +434,7 @@ class Cluster:
             _warn(f"this list has only your part of batch {name}, which has jobs of {_enumerate(list(whole.owners))}. "
                   "To include all, for example because your address has changed, pass all_clients=True.")
         missing = [job for job in jobs if not job["result"]]
-        # The sender of a list that has changed is a placeholder for older clients.
+        # Leaders up to 0.34 add a placeholder sender to a list that has changed.
         gaps = [] if pages[-1].get("changed") else [_describe_sender(sender) for sender in _to_senders(pages[-1])]
         for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
             if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
@@ -448,15 +445,12 @@ class Cluster:
             gaps.append("To replace lost jobs, send their files again or, for jobs without a file, use a new batch.")
         if suspect := pages[-1].get("suspect"):
             gaps.append(suspect)
-        # Nodes up to 0.17 give no verdict, only its reasons.
-        if not gaps and pages[-1].get("complete") is False:
+        if not gaps and not pages[-1]["complete"]:
             gaps.append("It changed while it was read: repeat the call.")
         if gaps:
             raise IncompleteBatch(f"Batch {name} is incomplete. {' '.join(gaps)}", results, (job["id"] for job in missing))
         if pull:
             self.ack(job["id"] for job in jobs if job["state"] == "completed")
-        # Nodes up to 0.17 have no superseded jobs.
-        if pull and "complete" in pages[-1]:
             self._pull_superseded(name, scope, client)
         return results
 
@@ -516,14 +510,8 @@ class Cluster:
             yield page
 
     def _list_batches(self, filters: dict[str, str], scope: _Scope, limit: _Deadline) -> list[Batch]:
-        """May return more than `filters` select: nodes up to 0.16 can only list all batches at once."""
-        try:
-            pages = self._pages("/batches", {**filters, "limit": "1000"}, scope, limit)
-            batches = [_to_batch(found) for page in pages for found in page["batches"]]
-        except Refused as rejection:
-            if rejection.kind != "parameter-invalid":
-                raise
-            batches = list(map(_to_batch, scope.get("/batches", {}, limit)))
+        pages = self._pages("/batches", {**filters, "limit": "1000"}, scope, limit)
+        batches = [_to_batch(found) for page in pages for found in page["batches"]]
         return sorted(batches, key=lambda batch: batch.name.encode("utf-16-be"))
 
     def _batch(self, name: str, scope: _Scope, limit: _Deadline) -> Batch:

@@ -33,8 +33,8 @@ from .transport import _Http, _StaleConnection, _to_headers
 # If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats.
 _OLD_NODE_REPEATS = 20
 
-# The versions that this client does not support: those before 0.14.
-_OUTDATED = re.compile(r"0\.(\d|1[0-3])\.")
+# The versions that this client does not support: those before 0.30.
+_OUTDATED = re.compile(r"0\.[12]?\d\.")
 
 
 class _Connection:
@@ -256,8 +256,8 @@ class _Connection:
             if node.get("alive") and _OUTDATED.match(node["version"]):
                 self._is_supported = False
                 raise Refused(501, "node-outdated", (
-                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.14 or "
-                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first."))
+                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.30 or "
+                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34."))
         self._is_supported = True
 
     def _is_mostly_upgraded(self, limit: _Deadline) -> bool:

@@ -21,7 +21,6 @@ from typing import Any, Protocol
 
 from .connection import _Connection, _Scope
 from .deadlines import _NO_DEADLINE, _Abort, _Aborted, _Deadline
-from .failures import _is_unknown_to_node
 from .fields import _UNSET, _to_query, _to_result, _to_time
 from .messages import _count, _warn
 from .public import Batch, Refused, Result
@@ -51,7 +50,7 @@ class _Nack:
 
     # In seconds. None if they were not started, so that their delivery does not count.
     delay: float | None = None
-    # Only a failure asks for a retry ahead of the backlog. A stop must not, since 0.28 cannot open the data after that.
+    # Only a failure asks for a retry ahead of the backlog, and a stop does not.
     has_failed: bool = False
 
 
@@ -68,9 +67,6 @@ class _Pull:
     # The IDs that are still to be handed back.
     returned: dict[_Nack, list[str]] = field(default_factory=dict)
     lease: float = 0
-    # What the node has answered.
-    size: int = 0
-    can_nack: bool = False
     # The IDs of the results whose previous lease has expired.
     expired: set[str] = field(default_factory=set)
     # Of the request in progress.
@@ -114,7 +110,7 @@ class _Queue(Protocol):
 class _Consumer:
     """Leases results for `process` and `results`, which take each with `next`, and report its end with `finish`.
 
-    Each pull has a thread that sends all its requests, so that no renewal can overtake the final lease.
+    Each pull has a thread that sends all its requests.
     With `outlasts_outages`, a request that fails while its pull is still open is only worth a warning.
     """
 
@@ -140,12 +136,8 @@ class _Consumer:
         self._changed = threading.Condition()
         self._needed = count
         self._pulls: list[_Pull] = []
-        # How many pulls wait for their results, and how many handlers do.
-        self._polling = 0
-        self._idle = 0
-        self._can_nack = False
-        # A cluster before 0.28 needs a pull for each result, so each idle handler has its own for as long as they find any.
-        self._pulls_overlap = False
+        # Whether a pull waits for its results.
+        self._is_polling = False
         # See `_admit`.
         self._expired_taken = 0
         self._max_top = math.inf
@@ -162,7 +154,7 @@ class _Consumer:
     def confirm_failure(self) -> bool:
         """Returns whether a handler's error is a failure, and not the effect of a stop.
 
-        Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.
+        Only the first error waits for a stop, so that failures do not slow the handlers down.
         """
         if not self._has_waited_for_stop and not self.is_stopping:
             self._stopped.wait(_STOP_GRACE_SECONDS)
@@ -187,14 +179,10 @@ class _Consumer:
                     self._running[id(result)] = pull
                     return result
                 else:
-                    self._idle += 1
-                    try:
-                        while self._may_pull():
-                            self._start_pull()
-                        # The caller's event cannot notify this condition.
-                        self._changed.wait(0.1)
-                    finally:
-                        self._idle -= 1
+                    if not self._is_polling and len(self._running) < self._needed:
+                        self._start_pull()
+                    # The caller's event cannot notify this condition.
+                    self._changed.wait(0.1)
         return None
 
     def finish(self, result: Result, delay: float | None, has_failed: bool = False) -> None:
@@ -274,12 +262,9 @@ class _Consumer:
         if not pull.unfinished:
             pull.ended.set()
 
-    def _may_pull(self) -> bool:
-        return self._polling < min(self._idle if self._pulls_overlap else 1, self._needed - len(self._running))
-
     def _start_pull(self) -> None:
         pull = _Pull(lease=self._lease)
-        self._polling += 1
+        self._is_polling = True
         self._pulls.append(pull)
         threading.Thread(target=self._run, args=[pull], name="jobnode pull", daemon=True).start()
 
@@ -323,12 +308,10 @@ class _Consumer:
             earlier.settled.wait(max(0, end - time.monotonic()))
         with self._changed:
             pull.unfinished = {result.id: result for result in found}
-            self._can_nack = pull.can_nack
-            self._pulls_overlap = bool(found) and not pull.can_nack
             if not found:
                 pull.ended.set()
             self._waiting.extend((pull, result) for result in found)
-            self._polling -= 1
+            self._is_polling = False
             if self._stopped.is_set():
                 self.stop()
             # One more handler starts the next pull.
@@ -355,17 +338,15 @@ class _Consumer:
         check_at, wait = time.monotonic() + 1, 2
         while not self._stopped.is_set():
             with self._changed:
-                # About a second of work. A cluster before 0.28 cannot take single results back, so there each has its own pull.
+                # About a second of work.
                 since = time.monotonic() - 1
                 recent = sum(at >= since for at in self._success_times)
                 most = min(recent, self._needed - len(self._running), self._max_top)
-                pull.top = max(1, int(most)) if self._can_nack else 1
+                pull.top = max(1, int(most))
             pull.key = _new_pull_key()
             if found := self._set_lease(pull, self._lease, _Deadline(abort=self._stopped), wait):
                 return found
             pull.key = ""
-            if self._polling > 1:
-                break
             if time.monotonic() > check_at:
                 self._warn_if_stalled()
                 check_at, wait = time.monotonic() + 10, 20
@@ -411,16 +392,13 @@ class _Consumer:
                 del pull.returned[nack][:len(ids)]
 
     def _hand_back(self, pull: _Pull, ids: list[str], nack: _Nack, limit: _Deadline) -> None:
-        if pull.size == 1 and not pull.can_nack:
-            self._set_lease(pull, nack.delay or _MIN_LEASE_SECONDS, limit)
-            return
         query = {"unstarted": "true"} if nack.delay is None else {"delay": _to_time(nack.delay)}
         try:
             with pull.sending(limit):
                 _settle(self._connection, "/nack", query, ids, pull.key, "first-retry-ahead" if nack.has_failed else "")
         except Refused as rejection:
-            # A failover has led to an older node.
-            if rejection.status != 501 and not _is_unknown_to_node(rejection):
+            # A leader refuses nacks until it knows that every voter supports them.
+            if rejection.status != 501:
                 raise
             _warn(f"results could not be handed back, so they return when their lease ends: {rejection}")
 
@@ -451,7 +429,7 @@ class _Consumer:
         if name:
             return self._cluster._batch(name, _Scope(self._connection, client, True), limit).awaiting_retry
         rows = self._connection.call("GET", "/clients", {}, limit=limit)
-        return sum(row.get("awaitingRetry", 0) for row in rows if client is _UNSET or row["name"] == client)
+        return sum(row["awaitingRetry"] for row in rows if client is _UNSET or row["name"] == client)
 
     def _find_stall(self, limit: _Deadline) -> str:
         """Says why results may never come, or returns an empty string."""
@@ -484,10 +462,8 @@ def _pull(connection: _Connection, top: int, source: dict[str, str], lease: floa
     found = connection.call(
         "POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait, limit=pull.limit if pull else _NO_DEADLINE,
         is_upkeep=bool(pull))
-    if pull and found and not pull.size:
-        pull.size = len(found)
-        pull.can_nack = "canNack" in found[0]
-        pull.expired = {each["id"] for each in found if "leaseExpired" in each}
+    if pull:
+        pull.expired.update(each["id"] for each in found if "leaseExpired" in each)
     return list(map(_to_result, found))
 
 

@@ -56,8 +56,7 @@ def _to_batch(found: dict[str, Any]) -> Batch:
     figures = {name: found[name] for name in ("total", "pending", "paused", "completed", "pulled", "cancelled", "expired")}
     return Batch(
         found["name"], found["state"], tuple(found["owners"]), progress=found["progress"], eta_seconds=found["etaSeconds"],
-        senders=_to_senders(found), superseded=found.get("superseded", 0), awaiting_retry=found.get("awaitingRetry", 0),
-        **figures)
+        senders=_to_senders(found), superseded=found["superseded"], awaiting_retry=found["awaitingRetry"], **figures)
 
 
 def _to_senders(found: dict[str, Any]) -> tuple[Sender, ...]:

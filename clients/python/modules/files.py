@@ -20,7 +20,7 @@ def _extension_of(name: bytes) -> bytes:
 class _InputFiles:
     """Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it.
 
-    `source` names the paths however they are spelled, and `list_source` exactly these paths, even if they are a wildcard's.
+    `source` names the paths however they are spelled.
     """
 
     def __init__(self, paths: list[bytes], exclude: list[bytes]) -> None:
@@ -34,7 +34,6 @@ class _InputFiles:
             with contextlib.suppress(OSError):
                 self._outputs.append(os.fstat(descriptor))
         self._roots = roots = list(map(self._add, paths))
-        self.list_source = _to_source(roots)
         self.source = _to_source(len(roots) > 1 and self._find_wildcard(paths) or roots)
         if links := [_escape(link) for link in sorted(self._links)]:
             _warn(f"skipped {_count(len(links), 'symbolic link')}: {_enumerate(links)}.")

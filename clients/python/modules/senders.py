@@ -35,23 +35,17 @@ class _SenderLease:
         """Returns the parameters that tie a file to this sender. A finished run supersedes the earlier ones of its source."""
         if self._batch:
             query: dict[str, Any] = {"lease": "10s", **({"files": files} if files else {})}
-            # By this hash, a cluster without tokens recognizes the machine at a new address.
-            run = {"run": uuid.uuid4().hex, "machine": _short_hash(socket.gethostname().split(".")[0].lower())} if is_run else {}
+            if is_run:
+                # By this hash, a cluster without tokens recognizes the machine at a new address.
+                query.update(run=uuid.uuid4().hex, machine=_short_hash(socket.gethostname().split(".")[0].lower()))
             if replace:
-                run["replace"] = "true"
+                query["replace"] = "true"
             self._may_be_registered = True
             try:
-                begun = self._send("POST", {**query, **run})
+                begun = self._send("POST", query)
             except Refused as rejection:
                 self._may_be_registered = not _is_final(rejection)
-                if not is_run or rejection.kind not in ("parameter-invalid", "node-outdated"):
-                    raise
-                if replace:
-                    raise RuntimeError("replace needs jobnode 0.22 on every voter and on the node that you ask. "
-                                       "Upgrade the cluster, or use a new batch.") from rejection
-                self._send("POST", query)
-                begun = {"warning": (
-                    "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.")}
+                raise
             if "run" in begun:
                 self._origin["run"] = begun["run"]
             self._is_registered = True

@@ -131,8 +131,8 @@ internal sealed record RunView(
 /// <param name="Senders">Those that have more jobs for the batch.</param>
 /// <param name="Complete">On a batch's last page: whether the pages have listed each of its results once, and nothing is missing,
 /// suspect or yet to come. Otherwise null.</param>
-/// <param name="Changed">True on the last page if the list is incomplete only because it changed between two pages. The senders
-/// then have a placeholder. Otherwise left out.</param>
+/// <param name="Changed">True on the last page if the list is incomplete only because it changed between two pages. Otherwise
+/// left out. Leaders up to 0.34 then add a placeholder to the senders.</param>
 /// <param name="Mixed">True on the last page if a client has several runs in the list. Otherwise left out.</param>
 /// <param name="LastRun">Present if the list has more of a client's jobs than that client's last finished run sent.</param>
 /// <param name="Collected">Present if results have expired that the list does not need, because their client has collected them

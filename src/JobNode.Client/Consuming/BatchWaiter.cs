@@ -82,9 +82,7 @@ internal sealed class BatchWaiter(RetryingConnection cluster, string name)
             throw Incomplete(page.Suspect);
         }
 
-        // Nodes up to 0.17 do not say whether a list is complete.
-        bool isComplete = page is { Complete: not false, Senders: null or [] } && jobs.TrueForAll(job => job.Result is not null);
-        if (!isComplete)
+        if (page.Complete != true)
         {
             return null;
         }

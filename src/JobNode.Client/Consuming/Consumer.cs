@@ -4,10 +4,7 @@ using JobNode.Client.Protocol;
 namespace JobNode.Client.Consuming;
 
 /// <summary>Leases results for one <see cref="Processor"/> or <see cref="DeliveryLoop"/>.</summary>
-/// <remarks>
-/// A pull takes as many results as have succeeded in the last second, so quick ones travel in bulk. A cluster before 0.28 cannot
-/// take single results back, so there each has a pull of its own.
-/// </remarks>
+/// <remarks>A pull takes as many results as have succeeded in the last second, so quick ones travel in bulk.</remarks>
 /// <param name="queue">The results.</param>
 /// <param name="time">The clock.</param>
 /// <param name="warn">Is told if results may be delivered twice or late.</param>
@@ -27,9 +24,6 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
     private readonly Queue<long> _successes = [];
 
     private readonly CrashIsolation _isolation = new();
-
-    /// <summary>What the last pull has said.</summary>
-    private bool _canNack;
 
     public IResultQueue Queue => queue;
 
@@ -66,14 +60,13 @@ internal sealed class Consumer(IResultQueue queue, TimeProvider time, Action<str
         while (true)
         {
             cancellation.ThrowIfCancellationRequested();
-            int top = _canNack ? (int)Math.Clamp(CountRecentSuccesses(), 1, Math.Min(limit, _isolation.MaxTop)) : 1;
+            int top = (int)Math.Clamp(CountRecentSuccesses(), 1, Math.Min(limit, _isolation.MaxTop));
             var request = new LeaseRequest($"{PullKeys.OncePrefix}{Guid.NewGuid():N}", top, Lease);
             try
             {
                 LeasedResults results = await LeaseAsync(request, cancellation).ConfigureAwait(false);
                 if (results.Jobs.Count > 0)
                 {
-                    _canNack = results.Jobs[0].CanNack;
                     return results;
                 }
             }

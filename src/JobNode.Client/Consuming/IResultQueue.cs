@@ -21,7 +21,7 @@ internal sealed record LeaseRequest(string Key, int Top, TimeSpan Lease, TimeSpa
 /// <param name="Key">The key of their pull.</param>
 /// <param name="Ids">Their IDs.</param>
 /// <param name="Delay">How long they stay away, or null if they were not started.</param>
-/// <param name="HasFailed">Asks for a retry ahead of the backlog. A stop must not: 0.28 cannot open the data after that.</param>
+/// <param name="HasFailed">Asks for a retry ahead of the backlog, which a stop does not.</param>
 internal sealed record NackRequest(string Key, List<string> Ids, TimeSpan? Delay, bool HasFailed = false)
 {
     public Request ToHttp()

@@ -28,9 +28,6 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
 
     public IReadOnlyList<PulledJob> Jobs => jobs;
 
-    /// <summary>Whether the cluster is older than 0.28, so that only the end of the lease can return the result.</summary>
-    private bool ReturnsByLease => jobs is [{ CanNack: false }];
-
     /// <returns>False if the result was handed back or its lease has run out, when another consumer may have it.</returns>
     public bool TryStart(PulledJob job)
     {
@@ -109,11 +106,7 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
                 }
 
                 await AcknowledgeSucceededAsync(abort).ConfigureAwait(false);
-                if (!ReturnsByLease)
-                {
-                    await HandBackAsync(abort).ConfigureAwait(false);
-                }
-
+                await HandBackAsync(abort).ConfigureAwait(false);
                 await Task.WhenAny(_allEnded.Task, Task.Delay(SettleInterval, consumer.Time, ended.Token))
                     .ConfigureAwait(false);
             }
@@ -122,7 +115,6 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         }
         finally
         {
-            // A renewal in flight could overtake the last lease, so it is awaited.
             await ended.CancelAsync().ConfigureAwait(false);
             await renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
@@ -190,7 +182,7 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         {
             foreach (IGrouping<(TimeSpan? Delay, bool HasFailed), string> ids in nacks)
             {
-                await SendAsync(new NackRequest(request.Key, [.. ids], ids.Key.Delay, ids.Key.HasFailed), abort)
+                await consumer.Queue.NackAsync(new NackRequest(request.Key, [.. ids], ids.Key.Delay, ids.Key.HasFailed), abort)
                     .ConfigureAwait(false);
             }
         }
@@ -198,16 +190,6 @@ internal sealed class LeasedResults(Consumer consumer, LeaseRequest request, Lis
         {
             consumer.Warn($"results could not be handed back, so they return when their lease ends: {error.Message}");
         }
-    }
-
-    private Task SendAsync(NackRequest nack, CancellationToken abort)
-    {
-        if (ReturnsByLease)
-        {
-            return consumer.Queue.LeaseAsync(request with { Lease = nack.Delay ?? Backoff.MinLease }, abort);
-        }
-
-        return consumer.Queue.NackAsync(nack, abort);
     }
 
     private void End(PulledJob job)

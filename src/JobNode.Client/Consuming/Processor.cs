@@ -160,7 +160,7 @@ internal sealed class Processor(
     }
 
     /// <summary>Returns whether a handler's error is a failure, and not the effect of a stop.</summary>
-    /// <remarks>Only the first error waits for a stop. After a failure, 0.28 cannot open the data anyway.</remarks>
+    /// <remarks>Only the first error waits for a stop, so that failures do not slow the handlers down.</remarks>
     private async Task<bool> ConfirmFailureAsync(CancellationToken stop)
     {
         if (!_hasWaitedForStop)

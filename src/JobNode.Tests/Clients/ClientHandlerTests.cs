@@ -446,33 +446,6 @@ public sealed class ClientHandlerTests
         Assert.Equal(12 * 3600, LeasesOf(node).Max());
     }
 
-    /// <summary>After the first pull, the node answers none until three are waiting.</summary>
-    [Theory]
-    [InlineData(Python, "cluster.process(id, count=4, concurrency=4)")]
-    [InlineData(JavaScript, "await cluster.process(() => {}, { count: 4, concurrency: 4 });")]
-    public async Task At_a_cluster_without_nacks_each_result_has_a_pull_and_the_pulls_overlap(string program, string code)
-    {
-        var results = new FakeResults(4) { CanNack = false };
-        using var waiting = new CountdownEvent(3);
-        int pulls = 0;
-        bool haveOverlapped = true;
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            if (http.Request.Path == "/pullCompleted" && Interlocked.Increment(ref pulls) is > 1 and < 5)
-            {
-                waiting.Signal();
-                haveOverlapped &= waiting.Wait(TimeSpan.FromSeconds(25));
-            }
-
-            return results.Answer(http);
-        });
-
-        await RunAsync(program, node.Address, code);
-
-        Assert.True(haveOverlapped);
-        Assert.Equal(4, node.Calls.Count(call => call.Contains("top=1&")));
-    }
-
     /// <summary>A connection of sqlite3, for example, works only on the thread that has opened it.</summary>
     [Fact]
     public async Task Without_concurrency_a_python_handler_runs_on_the_calling_thread()

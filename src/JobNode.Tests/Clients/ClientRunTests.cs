@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using System.Text.RegularExpressions;
 using JobNode.Forwarding;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
@@ -216,22 +215,6 @@ public sealed class ClientRunTests : IAsyncLifetime
         Assert.Matches("Could not read .*/pipe .* with exclude .*\n.*stopped sending.* with exclude ", await SendAsync(language));
         string output = await SendAsync(language, exclude: ["p?pe", "*.tmp", "[a]", "*/deep/", "x"]);
         Assert.Equal($"jobnode: exclude matches nothing: x.\n{Superseded("3 jobs")}{await SumsAsync("[ae]")}", output);
-    }
-
-    [Theory]
-    [InlineData("Python", "parameter-invalid", 400)]
-    [InlineData("Python", "node-outdated", 501)]
-    [InlineData("JavaScript", "parameter-invalid", 400)]
-    [InlineData("JavaScript", "node-outdated", 501)]
-    public async Task An_old_cluster_gets_the_files_without_a_run(string language, string problem, int status)
-    {
-        Write("a", "b");
-        Answer(request => Regex.IsMatch(request, "&(run|machine)="), status, FakeNode.ProblemOf(problem, status));
-        Assert.Equal(
-            "jobnode: until every node runs jobnode 0.18, a batch keeps listing files that were deleted or have changed.\n"
-            + await SumsAsync(),
-            await SendAsync(language));
-        Assert.StartsWith("Stopped after 0 jobs: replace needs jobnode 0.22", await SendAsync(language, replace: true));
     }
 
     [Theory]

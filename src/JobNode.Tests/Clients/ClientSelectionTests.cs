@@ -222,23 +222,23 @@ public sealed class ClientSelectionTests
         for (const { reason } of await Promise.allSettled(calls)) console.log(reason.kind, reason.message);
         console.log((await cluster.status()).nodes[0].version);
         """)]
-    public async Task A_cluster_older_than_0_14_gets_no_request_and_its_user_the_advice_to_upgrade(string program, string code)
+    public async Task A_cluster_older_than_0_30_gets_no_request_and_its_user_the_advice_to_upgrade(string program, string code)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "{}");
-        node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { ApiAddress = node.Address, Version = "0.13.0" }] };
-        string advice = $"node-outdated {node.Address} runs jobnode 0.13.0, and this library needs 0.14 or later. "
-            + "Stop all nodes and start them with this library's version, or upgrade the cluster to 0.16 first.\n";
-        Assert.Equal($"{advice}{advice}{advice}0.13.0\n", await RunAsync(program, node.Address, code));
+        node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { ApiAddress = node.Address, Version = "0.29.0" }] };
+        string advice = $"node-outdated {node.Address} runs jobnode 0.29.0, and this library needs 0.30 or later. "
+            + "Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34.\n";
+        Assert.Equal($"{advice}{advice}{advice}0.29.0\n", await RunAsync(program, node.Address, code));
         Assert.Empty(node.Calls);
     }
 
     [Theory]
     [InlineData(Python, """print(cluster.enqueue("x", 1))""")]
     [InlineData(JavaScript, """console.log(await cluster.enqueue("x", 1));""")]
-    public async Task Version_0_14_is_supported_and_an_older_node_that_is_down_does_not_matter(string program, string code)
+    public async Task Version_0_30_is_supported_and_an_older_node_that_is_down_does_not_matter(string program, string code)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => """{"id":"1"}""");
-        MemberStatus member = node.Status.Nodes[0] with { Version = "0.14.0" };
+        MemberStatus member = node.Status.Nodes[0] with { Version = "0.30.0" };
         node.Status = node.Status with { Nodes = [member, member with { Version = "0.9.0", Alive = false }] };
         Assert.Equal("1\n", await RunAsync(program, node.Address, code));
     }

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json.Nodes;
 using Microsoft.AspNetCore.Http;
 
@@ -46,10 +45,6 @@ internal static class Faults
         await forward();
         await ErrorPage(504)(http, forward);
     };
-
-    /// <summary>A pull is answered as by a cluster before 0.28.</summary>
-    public static Fault WithoutNacks { get; } = async (http, forward) => await http.Response.WriteAsync(
-        Encoding.UTF8.GetString(await forward()).Replace(",\"canNack\":true", "", StringComparison.Ordinal), http.RequestAborted);
 
     public static Fault UnknownParameter { get; } = Problem(400, "parameter-invalid", "Unknown parameter \"run\": omit it.");
 

@@ -15,32 +15,26 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
     private static readonly TimeSpan FirstBackoff = TimeSpan.FromSeconds(LeaseSeconds);
 
     /// <summary>A program has died with one of the two failing results, so its first failure here is its second.</summary>
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_results_backoff_depends_only_on_its_own_deliveries(bool canNack)
+    [Fact]
+    public async Task A_results_backoff_depends_only_on_its_own_deliveries()
     {
         string[] ids = await EnqueueToBatchAsync(QuickResults);
         await Node.PullAsync($"top=1&order=newest&lease=1s&batch={Batch}");
         Node.Cluster.Clock.Skip(TimeSpan.FromSeconds(2));
         string[] failing = ids[^2..];
         await using ScriptedHandler handler = await ScriptedHandler.StartAsync(id => Task.FromResult(!failing.Contains(id)));
-        Given.Script = request => request.IsPull && !canNack ? Faults.WithoutNacks : null;
 
         Task<ClientOutcome> run = RunAsync(new ClientOperation.Handle(ids.Length, Batch, handler.Url, LeaseSeconds));
         await UntilBatchHasAsync("pulled", ids.Length - 2);
-        await UntilAsync(run, () => Given.Requests.Count(IsBackoff) == 2, "both have failed");
+        await UntilAsync(run, () => Given.Requests.Count(request => request.Delay > TimeSpan.Zero) == 2, "both have failed");
         string[] replacements = await EnqueueToBatchAsync(2);
 
         ClientOutcome outcome = await AssertSucceedsAsync(run);
         Assert.Contains(ids[^1], outcome.Messages);
         Assert.Equal([.. ids, .. replacements], handler.Calls);
         Assert.Equal(
-            canNack ? [(FirstBackoff, $"[\"{ids[^2]}\"]"), (2 * FirstBackoff, $"[\"{ids[^1]}\"]")] : [],
+            [(FirstBackoff, $"[\"{ids[^2]}\"]"), (2 * FirstBackoff, $"[\"{ids[^1]}\"]")],
             Given.Requests.Where(request => request.Delay > TimeSpan.Zero).Select(nack => (nack.Delay, nack.Body)).Order());
-
-        // An older cluster gets the longer backoff as the lease of a single result, before and after its handler.
-        bool IsBackoff(ProxiedRequest request) => canNack ? request.Delay > TimeSpan.Zero : request.Lease >= 2 * FirstBackoff;
     }
 
     /// <summary>Each delay passes before the next pull.</summary>

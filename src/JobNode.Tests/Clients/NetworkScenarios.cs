@@ -360,9 +360,7 @@ public abstract class NetworkScenarios(OneNode node) : HandlerScenarios(node)
             return request.IsChange && oldConnections.ContainsKey(request.Connection) ? Faults.Named(fault) : null;
         };
 
-        ClientOutcome outcome = await AssertFolderIsSentAsync();
-
-        Assert.DoesNotContain("until every node", outcome.Messages);
+        await AssertFolderIsSentAsync();
     }
 
     [Fact]

@@ -25,8 +25,6 @@ internal sealed record ProxiedRequest(string Method, string Path, string Body)
 
     public required string Authorization { get; init; }
 
-    public required bool NamesRun { get; init; }
-
     public required bool IsLongPoll { get; init; }
 
     /// <summary>The lease that it asks for, or zero.</summary>
@@ -106,7 +104,6 @@ internal sealed class ScriptedProxy : IAsyncDisposable
             Connection = http.Connection.Id,
             Key = $"{http.Request.Headers["Idempotency-Key"]}",
             Authorization = $"{http.Request.Headers.Authorization}",
-            NamesRun = http.Request.Query.ContainsKey("run"),
             IsLongPoll = DurationOf(http, "wait") > TimeSpan.Zero,
             Lease = DurationOf(http, "lease"),
             Delay = DurationOf(http, "delay"),

@@ -158,17 +158,6 @@ public abstract class SendingScenarios(OneNode node) : IClassFixture<OneNode>, I
         await AssertFolderIsSentAsync();
     }
 
-    [Fact]
-    public async Task A_cluster_that_is_old_throughout_is_asked_only_once_for_a_run()
-    {
-        Given.Members = [.. MostlyUpgraded().Select(member => member with { Version = "0.16.0" })];
-        Given.Script = request => request.NamesRun ? Faults.UnknownParameter : null;
-
-        await AssertFolderIsSentAsync();
-
-        Assert.InRange(Given.Requests.Count(request => request.NamesRun), 0, 1);
-    }
-
     /// <summary>Waits for something that a running client should do, and fails if it ends instead.</summary>
     private protected static async Task UntilAsync(Task<ClientOutcome> run, Func<bool> condition, string expectation)
     {
@@ -196,7 +185,7 @@ public abstract class SendingScenarios(OneNode node) : IClassFixture<OneNode>, I
     private protected Member[] MostlyUpgraded() =>
     [
         new("00000000000000a1", Given.Address), new("00000000000000a2", Given.Address), new("00000000000000a3", Given.Address),
-        new("00000000000000a4", Given.Address, "0.16.0"),
+        new("00000000000000a4", Given.Address, "0.30.0"),
     ];
 
     private protected Task<ClientOutcome> RunAsync(ClientOperation operation, string? nodes = null) =>

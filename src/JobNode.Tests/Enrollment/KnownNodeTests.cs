@@ -116,23 +116,6 @@ public sealed class KnownNodeTests
         Assert.Matches($"replaced +a:5000 +yes +{cluster.CredentialsOf(0).ReadCa().NotAfter.Year}", run.Errors);
     }
 
-    [Fact]
-    [SystemTest]
-    public async Task Members_are_listed_through_a_node_whose_leader_is_too_old_to_list_certificates()
-    {
-        await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);
-        Succeed(await cluster.JoinAsync(1, await cluster.SucceedAsync("invite compute-only")));
-        await cluster.ServeAsync(1);
-        await cluster.UntilPrintedAsync("members", IdOf(cluster, 1));
-        cluster.Nodes.Network.OnRequest = request =>
-            request.RequestUri = new Uri(request.RequestUri!.AbsoluteUri.Replace("/certificates", "/of-a-later-version"));
-
-        CliRun run = await cluster.RunOnAsync(1, "members");
-
-        Assert.Contains(IdOf(cluster, 0), Succeed(run));
-        Assert.Contains("upgrade the cluster", run.Errors);
-    }
-
     private static EnrolledNode Certificate(string node) =>
         new() { Identity = "identity", Node = node, Address = "a:5001", ApiAddress = "a:5000" };
 

@@ -12,12 +12,6 @@ internal sealed class FakeResults(int count)
     private readonly Result[] _all = [.. Enumerable.Range(1, count).Select(number => new Result($"{number}"))];
     private readonly List<string> _acknowledged = [];
 
-    /// <summary>False simulates an old node, which ignores unknown parameters.</summary>
-    public bool HasLeases { get; init; } = true;
-
-    /// <summary>False simulates a cluster before 0.28.</summary>
-    public bool CanNack { get; init; } = true;
-
     /// <summary>How many leases of each result have expired before the test.</summary>
     public int Expiries { get; init; }
 
@@ -67,8 +61,8 @@ internal sealed class FakeResults(int count)
         }
 
         int top = int.Parse(http.Request.Query["top"]!);
-        TimeSpan? lease = HasLeases ? TimeOf(http, "lease") : null;
-        TimeSpan wait = HasLeases ? TimeOf(http, "wait") ?? default : default;
+        TimeSpan? lease = TimeOf(http, "lease");
+        TimeSpan wait = TimeOf(http, "wait") ?? default;
         long end = Environment.TickCount64 + (long)wait.TotalMilliseconds;
         IReadOnlyList<Result> found;
         while ((found = Pull(top, key, lease)).Count == 0 && Environment.TickCount64 < end
@@ -77,7 +71,7 @@ internal sealed class FakeResults(int count)
             RealTime.Sleep(10);
         }
 
-        string flags = (CanNack ? ",\"canNack\":true" : "") + (Expiries > 0 ? ",\"leaseExpired\":true" : "");
+        string flags = ",\"canNack\":true" + (Expiries > 0 ? ",\"leaseExpired\":true" : "");
         return $"[{string.Join(',', found.Select(result =>
             $"{{\"id\":\"{result.Id}\",\"result\":\"ab\",\"iterations\":3,\"completedAt\":\"now\",\"name\":\"it's {result.Id}\""
             + $"{(lease is null ? "" : $",\"deliveries\":{result.Deliveries + Expiries}{flags}")}}}"))}]";

@@ -116,18 +116,15 @@ public sealed class DashboardBatchTests
         open.AssertNoErrors();
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task Among_thousands_of_batches_the_unfinished_one_is_listed_and_any_can_be_found(bool isPaged)
+    [Fact]
+    public async Task Among_thousands_of_batches_the_unfinished_one_is_listed_and_any_can_be_found()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        node.PagesBatches = isPaged;
         node.OtherBatches.AddRange(Enumerable.Range(0, 5100)
             .Select(number => new BatchView($"old-{number}", 0, 0, 1, 0, 1, State: "done", Owners: ["bob"])));
         await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#batches");
         await Expect(open.Row("night/1")).ToContainTextAsync("running");
-        await Expect(open.Page.GetByText("There are too many batches to list them all.")).ToHaveCountAsync(isPaged ? 1 : 0);
+        await Expect(open.Page.GetByText("There are too many batches to list them all.")).ToHaveCountAsync(1);
 
         await open.Page.GotoAsync($"{node.Url}/#batches?search=old-5099");
         await Expect(open.Row("old-5099")).ToContainTextAsync("completed");

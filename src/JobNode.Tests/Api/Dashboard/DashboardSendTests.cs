@@ -91,13 +91,12 @@ public sealed class DashboardSendTests
         await using OpenPage open = await Browser.OpenAsync(node.Url);
         await SendAsync(open, folder.PathOf("photos"));
         await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("photos: 604 files sent.");
-        await Expect(open.Runs).ToContainTextAsync("Until every node runs jobnode 0.18");
 
         Assert.Equal(names, node.Jobs.Select(job => job.Name));
         Assert.All(node.Jobs, job => Assert.Equal(("photos", 1ul), (job.Batch, job.Iterations)));
         Assert.Equal((2, 604, 0), (node.Enqueues, node.Digests.Count, node.Bodies.Count));
-        Assert.Equal("POST ?batch=photos&source=photos&files=604&lease=150s", node.SenderRequests.First());
-        Assert.Equal("DELETE ?batch=photos&source=photos", node.SenderRequests.Last());
+        Assert.StartsWith("POST ?batch=photos&source=photos&files=604&lease=150s&run=", node.SenderRequests.First());
+        Assert.Equal("DELETE ?batch=photos&source=photos&run=r", node.SenderRequests.Last());
         open.AssertNoErrors();
     }
 
@@ -176,6 +175,20 @@ public sealed class DashboardSendTests
             await open.DropAsync([.. names.Select(folder.PathOf)]);
             await open.Button("Send").ClickAsync();
         }
+    }
+
+    [Fact]
+    public async Task Loose_files_have_a_sender_without_a_run()
+    {
+        using var folder = new UploadDirectory("1", "2");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        await open.DropAsync([folder.PathOf("1"), folder.PathOf("2")]);
+        await open.Page.Locator("#batch").FillAsync("b");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync("2 files sent.");
+        Assert.Matches(@"^POST \?batch=b&source=[^&]+&files=2&lease=150s$", node.SenderRequests.First());
+        Assert.Matches(@"^DELETE \?batch=b&source=[^&]+$", node.SenderRequests.Last());
     }
 
     [Fact]
@@ -280,7 +293,7 @@ public sealed class DashboardSendTests
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("f/: has a name in it that the browser cannot decode");
         Assert.Equal("f/plain", Assert.Single(node.Jobs).Name);
-        Assert.Equal("PUT ?batch=f&source=f&lease=0", node.SenderRequests.Last());
+        Assert.Equal("PUT ?batch=f&source=f&run=r&lease=0", node.SenderRequests.Last());
 
         // .NET cannot spell the name either.
         await RunAsync(folder, "rm", "-r", "f");
@@ -302,12 +315,12 @@ public sealed class DashboardSendTests
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("Stopped: 1 of 3 files sent.");
         await Expect(open.Runs).ToContainTextAsync("This is not allowed.");
-        Assert.Equal("PUT ?batch=f&source=f&lease=0", node.SenderRequests.Last());
+        Assert.Equal("PUT ?batch=f&source=f&run=r&lease=0", node.SenderRequests.Last());
 
         await open.Button("Try again").ClickAsync();
         await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("f: 3 files sent.");
         Assert.Equal(["f/1", "f/1", "f/2", "f/3"], node.Jobs.Select(job => job.Name));
-        Assert.Equal("DELETE ?batch=f&source=f", node.SenderRequests.Last());
+        Assert.Equal("DELETE ?batch=f&source=f&run=r", node.SenderRequests.Last());
         open.AssertNoErrors();
     }
 
@@ -335,9 +348,9 @@ public sealed class DashboardSendTests
         };
         await (isLeaving ? open.Page.ReloadAsync() : open.Button("Stop sending f").ClickAsync());
         await Wait.UntilAsync(
-            () => node.SenderRequests.Contains("PUT ?batch=f&source=f&lease=0"), "the sender has stopped");
+            () => node.SenderRequests.Contains("PUT ?batch=f&source=f&run=r&lease=0"), "the sender has stopped");
         Assert.Equal(isLeaving ? ["beforeunload"] : [], questions);
-        Assert.DoesNotContain("DELETE ?batch=f&source=f", node.SenderRequests);
+        Assert.DoesNotContain("DELETE ?batch=f&source=f&run=r", node.SenderRequests);
         mayRead.SetResult();
         open.AssertNoErrors();
     }
@@ -356,7 +369,7 @@ public sealed class DashboardSendTests
         await Expect(open.Runs).ToContainTextAsync("1 of 2 files");
         await open.Page.Clock.FastForwardAsync("01:00");
         await Wait.UntilAsync(
-            () => node.SenderRequests.Contains("PUT ?batch=f&source=f&lease=150s"), "a heartbeat has arrived");
+            () => node.SenderRequests.Contains("PUT ?batch=f&source=f&run=r&lease=150s"), "a heartbeat has arrived");
         mayRead.SetResult();
         await Expect(open.Runs).ToContainTextAsync("2 files sent.");
     }

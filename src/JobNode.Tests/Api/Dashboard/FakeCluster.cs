@@ -61,9 +61,6 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>Listed before <see cref="Batch"/>.</summary>
     public List<BatchView> OtherBatches { get; } = [];
 
-    /// <summary>False simulates a leader up to 0.16.</summary>
-    public bool PagesBatches { get; set; } = true;
-
     /// <summary>The verdict of <c>GET /results</c>.</summary>
     public bool? IsComplete { get; set; }
 
@@ -77,7 +74,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>Digests of the jobs that were hashed in the browser.</summary>
     public List<string> Digests { get; } = [];
 
-    /// <summary>The requests to <c>/senders</c>, as method and query. Like a leader up to 0.17, it refuses runs.</summary>
+    /// <summary>The requests to <c>/senders</c>, as method and query. A run is called "r" once it has begun.</summary>
     public ConcurrentQueue<string> SenderRequests { get; } = [];
 
     /// <summary>Ends the response to <c>POST /jobs</c> with the problem that it returns for a job's name, if any.</summary>
@@ -87,7 +84,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     public int Enqueues { get; private set; }
 
     public ClusterStatus Status { get; set; } = new(
-        new NodeStatus("a1", "10.0.0.1:5001", "10.0.0.1:5000", "voter", "ready", "0.14.0", "avx2", []),
+        new NodeStatus("a1", "10.0.0.1:5001", "10.0.0.1:5000", "voter", "ready", "0.34.0", "avx2", []),
         "10.0.0.3:5000", 7, 4711, 4711, "00", new QueueStatus(1, 5, 6, 20, 1),
         [
             Node("10.0.0.1", "voter", 12, 12.4e6), Node("10.0.0.2", "voter", 16, 11.7e6),
@@ -143,7 +140,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     public async ValueTask DisposeAsync() => await _app.DisposeAsync();
 
     public static MemberStatus Node(string host, string role, int busy, double rate) => new(
-        host, $"{host}:5001", $"{host}:5000", role, true, false, false, "", "0.14.0", "avx2", 4, 16, busy, busy + 2,
+        host, $"{host}:5001", $"{host}:5000", role, true, false, false, "", "0.34.0", "avx2", 4, 16, busy, busy + 2,
         13.7e6, rate, 0, null, null, []);
 
     private void Map(WebApplication app)
@@ -212,13 +209,8 @@ internal sealed class FakeCluster : IAsyncDisposable
             Suspect: Suspect)));
         app.MapMethods("/senders", ["POST", "PUT", "DELETE"], (HttpRequest request) =>
         {
-            if (request.Query.ContainsKey("run"))
-            {
-                return Problems.ParameterInvalid("Unknown parameter.");
-            }
-
             SenderRequests.Enqueue($"{request.Method} {request.QueryString}");
-            return Results.Json(new Done("ok"));
+            return Results.Json(new RunView("ok", request.Method == "POST" && request.Query.ContainsKey("run") ? "r" : null));
         });
         foreach (string path in (string[])["/transfer", "/members/{**rest}"])
         {
@@ -244,14 +236,12 @@ internal sealed class FakeCluster : IAsyncDisposable
         .Where(batch => client is null || batch.Owners!.Contains(client))
         .Select(batch => batch with { Senders = batch.Senders ?? [] });
 
-    private IResult ListBatches(string? client, int? limit, string search = "", bool unfinished = false, int cursor = 0)
+    private IResult ListBatches(string? client, int limit, string search = "", bool unfinished = false, int cursor = 0)
     {
         BatchView[] all =
             [.. BatchesOf(client).Where(batch => batch.Name.Contains(search) && (!unfinished || batch.Pending > 0))];
-        return limit is not { } count ? Results.Json(all)
-            : !PagesBatches ? Problems.ParameterInvalid("Unknown parameter.")
-            : Results.Json(
-                new BatchPage([.. all.Skip(cursor).Take(count)], cursor + count < all.Length ? $"{cursor + count}" : null));
+        return Results.Json(
+            new BatchPage([.. all.Skip(cursor).Take(limit)], cursor + limit < all.Length ? $"{cursor + limit}" : null));
     }
 
     private IResult List(

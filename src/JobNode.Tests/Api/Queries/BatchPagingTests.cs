@@ -81,21 +81,6 @@ public sealed class BatchPagingTests(OneNode node) : IClassFixture<OneNode>
         await AssertListedAsync($"{cluster.OptionsOf(0).Listen}", names);
     }
 
-    [Fact]
-    [SystemTest("python3", "node")]
-    public async Task The_clients_read_the_whole_list_from_a_node_without_paging()
-    {
-        List<BatchView> batches = [.. ".a".Select(name => new BatchView($"{name}", 0, 1, 0, 0, 1, Owners: [], Senders: []))];
-        await using FakeNode old = await FakeNode.StartAsync(http =>
-        {
-            http.Response.StatusCode = http.Request.Query.Keys.All(name => name == "client") ? 200 : 400;
-            return http.Response.StatusCode == 400 ? FakeNode.ProblemOf("parameter-invalid", 400)
-                : JsonSerializer.Serialize(batches.ConvertAll(each => each with { State = "done" }), JsonSerializerOptions.Web);
-        });
-
-        await AssertListedAsync(old.Address, [".", "a"]);
-    }
-
     private static async Task AssertListedAsync(string address, string[] names)
     {
         CliRun json = await CliRun.OfAsync("batches --json", ("JOBNODE_NODE", address));

@@ -29,7 +29,6 @@ public sealed class FolderRunTests : IAsyncLifetime
     /// <summary>Whether something has happened that lets a run supersede those with other counts.</summary>
     private bool _mayLoseLists;
 
-    private bool _isOlderCluster;
     private int _address = 2;
     private int _requestsUntilMove = -1;
     private int _requestsUntilDeath = -1;
@@ -267,25 +266,6 @@ public sealed class FolderRunTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task An_older_cluster_refuses_a_replace_and_gets_a_job_with_a_key_without_a_run()
-    {
-        Write("a");
-        _isOlderCluster = true;
-        CliRun refused = await RunAsync($"enqueue {Folder} -i 1 -b b --replace");
-        Assert.Equal((1, ""), (refused.Code, refused.Output));
-        Assert.Contains("--replace needs jobnode 0.22", refused.Errors, StringComparison.Ordinal);
-
-        await RunAsync($"enqueue {Folder}/a -i 1 -b b --idempotency-key 1");
-        Assert.Equal(0, _cluster.JobsOf(0).Read(tables => tables.Runs.Count));
-
-        // These requests are what the CLI of 0.21 sends.
-        Write("b");
-        await RunAsync($"enqueue {Folder} -i 1 -b b --again");
-        await RunAsync($"enqueue {Folder} -i 1 -b b --again");
-        Assert.Equal("a a b", await ListAsync());
-    }
-
-    [Fact]
     public async Task Links_are_counted_after_the_first_few()
     {
         Write("a");
@@ -405,13 +385,6 @@ public sealed class FolderRunTests : IAsyncLifetime
         if (_requestsUntilDeath == 0 || http.Request.ContentLength > 2_000)
         {
             http.Response.StatusCode = _requestsUntilDeath == 0 ? 400 : 413;
-            return;
-        }
-
-        if (_isOlderCluster && http.Request.Query.ContainsKey("ownKeys"))
-        {
-            http.Response.StatusCode = 400;
-            await http.Response.WriteAsync(FakeNode.ProblemOf("parameter-invalid", 400));
             return;
         }
 

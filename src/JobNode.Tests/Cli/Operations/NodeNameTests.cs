@@ -34,7 +34,7 @@ public sealed class NodeNameTests
     [InlineData("status", "10.0.0.3:5001 is unreachable")]
     [InlineData("status --verbose", "leader  10.0.0.1:5001,")]
     [InlineData("members", "10.0.0.2:5001")]
-    public async Task Machines_with_the_same_api_address_are_told_apart_although_they_report_no_names(string line, string text)
+    public async Task Machines_with_the_same_api_address_are_told_apart(string line, string text)
     {
         await using FakeNode node = await StartClusterAsync();
 
@@ -136,7 +136,8 @@ public sealed class NodeNameTests
             "/jobs" => "{\"jobs\":[],\"nextCursor\":null}",
             _ => Done,
         });
-        node.Status = TestStatus.StatusOf(Machine(1) with { Role = "leader" }, Machine(2), Machine(3) with { Alive = false });
+        MemberStatus[] machines = [Machine(1) with { Role = "leader" }, Machine(2), Machine(3) with { Alive = false }];
+        node.Status = TestStatus.StatusOf([.. NodeName.Assign(machines)]);
         return node;
     }
 

@@ -45,24 +45,16 @@ const maxListed = 5000;
  * @returns {Promise<{ batches: Batch[], hasMore: boolean }>}
  */
 const readPages = async (part, filter) => {
-  const whose = part ? { client: part } : undefined;
-  const query = new URLSearchParams({ ...whose, ...filter, limit: String(maxPageSize) });
+  const query = new URLSearchParams({ ...part && { client: part }, ...filter, limit: String(maxPageSize) });
   /** @type {Batch[]} */
-  let batches = [];
+  const batches = [];
   let cursor = "";
-  try {
-    do {
-      const page = JSON.parse(await request("GET", `batches?${query}`));
-      batches.push(...page.batches);
-      cursor = page.nextCursor;
-      query.set("cursor", cursor);
-    } while (cursor && batches.length < maxListed);
-  } catch (error) {
-    // During a rolling upgrade: a leader up to 0.16 can only list all batches at once.
-    if (!(error instanceof ApiError) || error.type !== "/problems/parameter-invalid") throw error;
-    batches = JSON.parse(await request("GET", `batches?${new URLSearchParams(whose)}`));
-    cursor = "";
-  }
+  do {
+    const page = JSON.parse(await request("GET", `batches?${query}`));
+    batches.push(...page.batches);
+    cursor = page.nextCursor;
+    query.set("cursor", cursor);
+  } while (cursor && batches.length < maxListed);
   return { batches: batches.map(batch => ({ ...batch, part })), hasMore: Boolean(cursor) };
 };
 
@@ -154,7 +146,6 @@ export const batchColumns = {
   state: batchStateOf,
   progress: batch => batch.progress,
   time: batch => isUnfinished(batch) ? expectedEndOf(batch) : Date.parse(batch.enqueuedAt ?? "") || 0,
-  size: batch => -sizeOf(batch), // in links from before 0.16
 };
 
 /** Whether the caller may change any of its unfinished jobs. @param {Batch} batch */

@@ -9,7 +9,7 @@ import { confirmRequest } from "./confirm.js";
  * @property {string} id empty for a voter that has never contacted this leader
  * @property {string} address
  * @property {string | null} apiAddress
- * @property {string} [name] absent before version 0.29
+ * @property {string} [name] only the entries of `nodes` have one
  * @property {string} role
  * @property {boolean} alive
  * @property {boolean} draining

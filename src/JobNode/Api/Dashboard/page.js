@@ -98,7 +98,7 @@ const steadyWork = (summary, work) => {
 
 /** @param {Verdict} verdict */
 const showVerdict = ({ health, headline, headlineParts, detail, findings, urgent }) => {
-  // The page's own verdicts have no parts, and neither have those of an older node behind the same load balancer.
+  // The page's own verdicts have no parts.
   const { summary, work, remark } = headlineParts ?? { summary: headline };
   byId("verdict").className = tones[health];
   byId("verdict").classList.toggle("urgent", urgent === true);

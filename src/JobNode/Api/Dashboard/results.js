@@ -14,8 +14,8 @@ import { describeSenders, howToFinish } from "./senders.js";
  * @property {boolean} hasMore
  * @property {number} [expired] the jobs of a batch that can no longer be listed
  * @property {import("./senders.js").Sender[]} [senders]
- * @property {boolean | null} [complete] the node's verdict on a batch; nodes up to 0.17 give none
- * @property {boolean} [changed] whether the list changed between two pages, in which case its sender is a placeholder
+ * @property {boolean | null} [complete] the node's verdict on a batch
+ * @property {boolean} [changed] whether the list changed between two pages, which gives it a placeholder sender up to 0.34
  * @property {string} [suspect] why results from before a quarantine make the list incomplete
  * @property {boolean} [mixed] whether the list has several runs
  * @property {LastRun} [lastRun]

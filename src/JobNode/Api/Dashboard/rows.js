@@ -29,7 +29,6 @@ export const jobColumns = {
   progress: job => job.progress + Number.parseInt(job.result?.slice(0, 12) ?? "0", 16) / 2 ** 48, // then by the result
   iterations: job => job.iterations,
   time: job => isOpen(job) ? expectedEndOf(job) : Date.parse(job.completedAt ?? job.enqueuedAt),
-  size: job => -job.iterations, // in links from before 0.16
 };
 
 /** @param {HTMLElement} badge @param {string} state */

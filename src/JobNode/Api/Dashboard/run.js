@@ -139,21 +139,12 @@ export class Run {
     const isText = this.items.every(item => item.body && !(item.body instanceof File));
     if (!this.fields.batch || (isText && !this.replaces)) return;
     const files = new Set(this.items.filter(item => this.#isInRun(item)).map(item => item.path)).size;
-    const machine = localStorage[machineKey] ??= newKey();
-    try {
-      const query = { files: String(files), lease, run: this.#id, machine };
-      const path = this.#senderPath(this.replaces ? { ...query, replace: "true" } : query);
-      if (files > 0) this.start = JSON.parse(await request("POST", path));
-    } catch (error) {
-      if (!(error instanceof ApiError) || !/(parameter-invalid|node-outdated)$/.test(error.type)) throw error;
-      if (this.replaces) {
-        this.error = "Replacing a list needs jobnode 0.22 on every voter. Nothing was sent: upgrade them, or use a new batch.";
-        this.isInvalid = true;
-        return this.stop();
-      }
-      this.start = { warning: "until every node runs jobnode 0.18, a batch keeps listing files that were deleted or changed." };
+    if (files > 0) {
+      const query = { files: String(files), lease, run: this.#id, machine: localStorage[machineKey] ??= newKey() };
+      this.start = JSON.parse(await request("POST", this.#senderPath(this.replaces ? { ...query, replace: "true" } : query)));
+    } else {
+      await request("POST", this.#senderPath({ files: String(this.items.length), lease }));
     }
-    if (!this.start.run) await request("POST", this.#senderPath({ files: String(this.items.length), lease }));
     this.#isSender = true;
   }
 

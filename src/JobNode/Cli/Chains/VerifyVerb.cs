@@ -294,7 +294,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
         return new VerifiedFile(options.File, null, iterations ?? 0, result, null, false, function?.Name);
     }
 
-    /// <returns>The proof, or null if the job has none or the node predates proofs.</returns>
+    /// <returns>The proof, or null if the job has none.</returns>
     private async Task<string?> ReadProofAsync(string id, HashFunction function, CancellationToken cancellation)
     {
         using var proof = new MemoryStream();

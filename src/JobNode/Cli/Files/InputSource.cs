@@ -22,15 +22,11 @@ internal sealed class InputSource
         _onlyPath = roots is [var only] ? only.Identity : null;
         _isOutput = isOutput;
         string[] paths = [.. roots.Select(root => root.Identity ?? StoredName.Escape(root.Path)).Order(StringComparer.Ordinal)];
-        ListName = Describe(paths);
         string? wildcard = paths.Length > 1 ? FindWildcard(roots) : null;
-        Name = wildcard is null ? ListName : Describe([wildcard]);
+        Name = Describe(wildcard is null ? paths : [wildcard]);
     }
 
     public string Name { get; }
-
-    /// <summary>The name for exactly these arguments, even if they are a wildcard's.</summary>
-    public string ListName { get; }
 
     /// <summary>
     /// The shell passes a wildcard's only match like a file that was named, so the cluster counts one file as its wildcards.

@@ -4,7 +4,6 @@ using JobNode.Api;
 using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Client.Http;
-using JobNode.Client.Settings;
 
 namespace JobNode.Cli.Http;
 
@@ -33,10 +32,7 @@ internal sealed class ApiClient(Connection connection) : IDisposable
     public async Task<(ClusterStatus Status, string Json)> GetStatusAsync(CancellationToken cancellation)
     {
         (_, string json) = await connection.GetStatusAsync(cancellation);
-        ClusterStatus status = Responses.Parse(json, ApiJson.Default.ClusterStatus);
-
-        // Nodes before 0.29 report no names.
-        return (status with { Nodes = NodeName.Assign(status.Nodes) }, json);
+        return (Responses.Parse(json, ApiJson.Default.ClusterStatus), json);
     }
 
     /// <summary>

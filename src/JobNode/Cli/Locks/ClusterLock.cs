@@ -69,7 +69,7 @@ internal sealed class ClusterLock
 
     /// <summary>
     /// Returns strings that identify the quarantines of miscalculating nodes, so that a new one can be detected: the IDs of those
-    /// nodes, and the time of the latest quarantine. A leader before 0.30 does not report that time.
+    /// nodes, and the time of the latest quarantine.
     /// </summary>
     public static IEnumerable<string> QuarantinesOf(ClusterStatus status) => status.Nodes
         .Where(node => node.Quarantine is not null).Select(node => node.Id).Append(status.LastQuarantineAt).OfType<string>();

@@ -4,7 +4,6 @@ using JobNode.Api;
 using JobNode.Api.Config;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
-using JobNode.Client;
 using JobNode.Settings;
 using JobNode.Settings.Text;
 
@@ -85,12 +84,6 @@ internal static class ConfigVerb
         {
             ClusterSetting setting = Find(parsed.GetRequiredValue(name));
             string? text = value is null ? null : parsed.GetRequiredValue(value);
-            if (setting.Retention is not null && text is not null)
-            {
-                // A node before 0.28 does not know the word "never".
-                text = setting.Normalize(text) ?? text;
-            }
-
             if (!parsed.GetValue(yes)
                 && parsed.Answers is { } answers
                 && await parsed.RetryAsync(() => FindLossAsync(api, setting, text, cancellation), cancellation) is { } loss
@@ -108,29 +101,14 @@ internal static class ConfigVerb
     private static async Task<string?> FindLossAsync(
         ApiClient api, ClusterSetting setting, string? text, CancellationToken cancellation)
     {
-        if (setting.Retention is not { } retention)
+        if (setting.Retention is null)
         {
             return null;
         }
 
-        try
-        {
-            string path = $"/config/{setting.Flag}/preview{ToQuery(text)}";
-            SettingPreview preview = await api.GetAsync(path, ApiJson.Default.SettingPreview, cancellation);
-            return preview.ExpiredJobs > 0 ? preview.Detail : null;
-        }
-        catch (JobNodeException failure) when (failure.Problem?.Type == "/problems/path-unknown")
-        {
-            const string Uncounted = "A node before 0.28 cannot count the jobs that this deletes now.";
-            if (text is null)
-            {
-                return Uncounted;
-            }
-
-            return retention.Parse(text, out _) is { } time && time != retention.Never
-                ? $"{retention.Describe(time)} {Uncounted}"
-                : null;
-        }
+        string path = $"/config/{setting.Flag}/preview{ToQuery(text)}";
+        SettingPreview preview = await api.GetAsync(path, ApiJson.Default.SettingPreview, cancellation);
+        return preview.ExpiredJobs > 0 ? preview.Detail : null;
     }
 
     private static string ToQuery(string? value) => value is null ? "" : $"?value={Uri.EscapeDataString(value)}";

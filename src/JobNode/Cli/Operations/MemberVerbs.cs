@@ -175,7 +175,7 @@ internal static class MemberVerbs
     {
         ClusterStatus status = await MemberLookup.ReadStatusAsync(api, cancellation);
         MemberStatus[] members = MemberLookup.FindAll(status.Nodes, text);
-        string? id = CompleteId(text, members, await ReadCertificatesAsync(api, status, cancellation) ?? []);
+        string? id = CompleteId(text, members, await ReadCertificatesAsync(api, status, cancellation));
         if (members is [var only] && only.Id == status.Node.Id && api.Login is { IsOfUser: true })
         {
             // The revocation would cut that node off before it could answer.
@@ -183,7 +183,7 @@ internal static class MemberVerbs
         }
 
         // The leader resolves an address, since the list lacks a stopped partner, and nodes that left with a valid certificate.
-        bool mayBeUnlisted = MayBeEnrolled(api, status) || status.StoppedPartner is not null;
+        bool mayBeUnlisted = status.Node.Enrolled == true || status.StoppedPartner is not null;
         string? name = id ?? (mayBeUnlisted ? MemberLookup.ToAddress(text, HostPort.DefaultApiPort) : null);
         if (name is null || !await TryRemoveAsync(parsed, api, name, cancellation))
         {
@@ -207,7 +207,7 @@ internal static class MemberVerbs
             : throw new CliException($"'{text}' matches {ids.Length} nodes: choose one of {string.Join(", ", ids)}.");
     }
 
-    /// <returns>False if the leader knows no such node. Before version 0.28, it knows no member by its API address.</returns>
+    /// <returns>False if the leader knows no such node.</returns>
     private static async Task<bool> TryRemoveAsync(ParseResult parsed, ApiClient api, string name, CancellationToken cancellation)
     {
         try
@@ -221,25 +221,11 @@ internal static class MemberVerbs
         }
     }
 
-    /// <summary>A node before version 0.27 does not say whether it is enrolled.</summary>
-    private static bool MayBeEnrolled(ApiClient api, ClusterStatus status) =>
-        status.Node.Enrolled ?? (api.Connection.Nodes.Current.Scheme == Uri.UriSchemeHttps);
-
-    /// <returns>Null if the node or its leader is older than version 0.28.</returns>
-    private static async Task<List<CertificateView>?> ReadCertificatesAsync(
-        ApiClient api, ClusterStatus status, CancellationToken cancellation)
-    {
-        try
-        {
-            return MayBeEnrolled(api, status)
-                ? await api.GetAsync("/certificates", ApiJson.Default.ListCertificateView, cancellation)
-                : [];
-        }
-        catch (JobNodeException failure) when (failure.Kind == "path-unknown")
-        {
-            return null;
-        }
-    }
+    private static async Task<List<CertificateView>> ReadCertificatesAsync(
+        ApiClient api, ClusterStatus status, CancellationToken cancellation) =>
+        status.Node.Enrolled == true
+            ? await api.GetAsync("/certificates", ApiJson.Default.ListCertificateView, cancellation)
+            : [];
 
     private static async Task WaitUntilStoppedAsync(ApiClient api, CancellationToken cancellation)
     {
@@ -310,19 +296,15 @@ internal static class MemberVerbs
         const string Incomplete = "other nodes may have valid certificates too";
         try
         {
-            if (status.Leader is null && MayBeEnrolled(api, status))
+            if (status is { Leader: null, Node.Enrolled: true })
             {
                 parsed.WriteNotice($"{Incomplete}, but only a leader can list them.");
+                return;
             }
-            else if (await ReadCertificatesAsync(api, status, cancellation) is { } certificates)
-            {
-                // That includes a voter whose ID the status lacks.
-                WriteAbsent(parsed, certificates.FindAll(certificate => status.Nodes.All(node => node.Id != certificate.Node)));
-            }
-            else
-            {
-                parsed.WriteNotice($"{Incomplete}. To list them, upgrade the cluster.");
-            }
+
+            // That includes a voter whose ID the status lacks.
+            List<CertificateView> certificates = await ReadCertificatesAsync(api, status, cancellation);
+            WriteAbsent(parsed, certificates.FindAll(certificate => status.Nodes.All(node => node.Id != certificate.Node)));
         }
         catch (JobNodeException failure) when (failure.IsTransient)
         {

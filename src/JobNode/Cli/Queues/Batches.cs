@@ -3,6 +3,7 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Client;
 using JobNode.Client.Api;
+using JobNode.Client.Http;
 using JobNode.Jobs.Text;
 using JobNode.Platform;
 using JobNode.Settings.Text;
@@ -33,7 +34,7 @@ internal static class Batches
         return await api.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
     }
 
-    /// <summary>Reads the selected clients' batches, in no particular order. A search may return more than it matches.</summary>
+    /// <summary>Reads the selected clients' batches, in no particular order.</summary>
     public static async IAsyncEnumerable<BatchView> ListAsync(
         ApiClient api, JobSelection selection, [EnumeratorCancellation] CancellationToken cancellation)
     {
@@ -41,23 +42,9 @@ internal static class Batches
         string? cursor = null;
         do
         {
-            BatchPage page;
-            try
-            {
-                string next = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
-                page = await api.RetryOverloadAsync(
-                    () => api.GetAsync(path + next, ApiJson.Default.BatchPage, cancellation, selection.PrefersOwnJobs),
-                    cancellation);
-            }
-            catch (JobNodeException failure) when (cursor is null && failure.Problem?.Type == "/problems/parameter-invalid")
-            {
-                // Nodes up to 0.16 can only list all batches at once.
-                string whole = (selection with { Search = null }).AppendTo("/batches");
-                List<BatchView> all =
-                    await api.GetAsync(whole, ApiJson.Default.ListBatchView, cancellation, selection.PrefersOwnJobs);
-                page = new BatchPage(all, null);
-            }
-
+            string next = path + Request.Parameter("cursor", cursor);
+            BatchPage page = await api.RetryOverloadAsync(
+                () => api.GetAsync(next, ApiJson.Default.BatchPage, cancellation, selection.PrefersOwnJobs), cancellation);
             foreach (BatchView batch in page.Batches)
             {
                 yield return batch;

@@ -10,7 +10,7 @@ using JobNode.Hashing.Chains;
 
 namespace JobNode.Cli.Queues;
 
-/// <summary>A result, and whether the node has said that its job has a proof. Nodes up to 0.25 may not say.</summary>
+/// <summary>A result, and whether its job has a proof.</summary>
 internal readonly record struct ProvedResult(string Id, string Result, ulong Iterations, bool HasProof)
 {
     /// <summary>Has the result, which is nowhere else any more.</summary>
@@ -54,7 +54,7 @@ internal sealed class ProofSaver
         "DIR",
         $"Save each result's proof in this directory, for 'verify --check --proofs', before the result is printed.{remark}");
 
-    /// <summary>Returns once the proofs are on disk. It asks for each, since an older node may not announce it.</summary>
+    /// <summary>Returns once the proofs are on disk.</summary>
     /// <exception cref="CliException">A proof has expired, is unusable, or could not be written.</exception>
     public async Task SaveAsync(IEnumerable<ProvedResult> results, CancellationToken cancellation)
     {
@@ -116,7 +116,7 @@ internal sealed class ProofSaver
     private async Task<bool> TrySaveAnyAsync(
         ProofDirectory directory, IEnumerable<ProvedResult> jobs, CancellationToken cancellation)
     {
-        foreach (ProvedResult job in jobs)
+        foreach (ProvedResult job in jobs.Where(job => job.HasProof))
         {
             if (await FetchAsync(job, cancellation) is not { } text)
             {
@@ -136,7 +136,7 @@ internal sealed class ProofSaver
         return false;
     }
 
-    /// <returns>Null if the job has no proof, or if the one that was announced has expired.</returns>
+    /// <returns>Null if the job has expired.</returns>
     private async Task<string?> FetchAsync(ProvedResult job, CancellationToken cancellation)
     {
         try
@@ -145,7 +145,7 @@ internal sealed class ProofSaver
             RetryPolicy retries = Retry ?? Retries.ForRequest(_parsed);
             return await retries.RunAsync(() => _api.SendAsync(HttpMethod.Get, path, cancellation), cancellation);
         }
-        catch (JobNodeException failure) when (failure.Kind == (job.HasProof ? "job-unknown" : "proof-unknown"))
+        catch (JobNodeException failure) when (failure.Kind == "job-unknown")
         {
             return null;
         }

@@ -117,15 +117,12 @@ internal sealed class PullWithProofs(
         }
     }
 
-    /// <summary>Lets a repeated command find the results. A cluster before 0.28 can only shorten their lease.</summary>
+    /// <summary>Lets a repeated command find the results.</summary>
     private async Task ReturnAsync(LeaseRequest request, List<PulledJob> jobs)
     {
         using var timeout = new TimeoutTokenSource(ReturnTimeout, api.Time, CancellationToken.None);
-        LeaseRequest shortened = request with { Lease = Backoff.MinLease, Wait = TimeSpan.Zero };
         var nack = new NackRequest(request.Key, jobs.ConvertAll(job => job.Id), Delay: null);
-        Task returning = jobs.TrueForAll(job => job.CanNack)
-            ? api.Connection.SendAsync(nack.ToHttp(), Responses.ReadTextAsync, timeout.Token)
-            : pull.PullAsync(request.Top, request.Key, timeout.Token, shortened.Query);
+        Task returning = api.Connection.SendAsync(nack.ToHttp(), Responses.ReadTextAsync, timeout.Token);
         await returning.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         string delay = returning.IsCompletedSuccessfully ? "" : $" within {HumanFormat.Duration(request.Lease.TotalSeconds)}";
         parsed.WriteNotice($"the last results were not pulled, and return to the queue{delay}.");

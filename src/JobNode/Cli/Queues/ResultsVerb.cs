@@ -188,7 +188,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
         }
     }
 
-    /// <summary>Says why the list is incomplete, if it is. Nodes up to 0.17 send only the reasons, and no verdict.</summary>
+    /// <summary>Says why the list is incomplete, if it is.</summary>
     private List<string> DescribeGaps(ResultPage last)
     {
         const string Resend = "send those files again or, for jobs without a file, use a new batch or 'enqueue --replace'.";
