@@ -1,6 +1,5 @@
 using JobNode.Api;
 using JobNode.Forwarding;
-using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;

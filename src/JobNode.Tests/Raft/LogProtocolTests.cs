@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Net;
 using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Net;
-using JobNode.Client.Protocol;
 using JobNode.Harness;
 using JobNode.Security;
 using JobNode.Settings;

@@ -1,5 +1,3 @@
-using System.Net;
-using JobNode.Api;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;

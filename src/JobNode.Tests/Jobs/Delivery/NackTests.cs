@@ -1,5 +1,3 @@
-using Google.Protobuf;
-using Google.Protobuf.WellKnownTypes;
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
 using JobNode.Jobs.Delivery;

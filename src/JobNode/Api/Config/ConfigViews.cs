@@ -65,7 +65,7 @@ internal sealed record CertificateView(string Node, string ApiAddress, bool Memb
 /// <param name="Value">The value that is in effect on the leader.</param>
 /// <param name="Stored">Whether the value is stored, and so holds for all nodes. Otherwise each goes by its flag.</param>
 /// <param name="Overruled">The API addresses of the nodes whose flag says otherwise than the stored value.</param>
-/// <param name="OverruledNames">What messages call those nodes. Nodes before 0.29 omit this.</param>
+/// <param name="OverruledNames">What messages call those nodes.</param>
 /// <param name="KeepsLongJobs">Whether this is the default retention, which spares the results of long jobs.</param>
 internal sealed record SettingView(
     string Name,

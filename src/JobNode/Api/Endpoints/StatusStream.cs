@@ -1,6 +1,5 @@
 using System.Text.Json;
 using JobNode.Api.Status;
-using JobNode.Security;
 
 namespace JobNode.Api.Endpoints;
 

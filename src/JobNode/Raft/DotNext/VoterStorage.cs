@@ -73,7 +73,7 @@ internal sealed partial class VoterStorage(
     /// configuration, and such a node counts quorums among too few voters. A configuration that does not name this node is
     /// ignored, because old clusters have no ID that would tell it from that of another cluster.
     /// </summary>
-    /// <param name="encoded">The other voter's <see cref="VoterConfiguration.Bytes"/>. Versions up to 0.16 send none.</param>
+    /// <param name="encoded">The other voter's <see cref="VoterConfiguration.Bytes"/>.</param>
     /// <returns>Whether this node was stale.</returns>
     public async ValueTask<bool> RepairAsync(ReadOnlyMemory<byte> encoded)
     {

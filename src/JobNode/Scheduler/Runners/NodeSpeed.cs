@@ -8,7 +8,7 @@ namespace JobNode.Scheduler.Runners;
 /// <param name="Lanes">The chains that it can compute at once.</param>
 /// <param name="FullRate">Iterations per second with all lanes busy.</param>
 /// <param name="ChainRate">Iterations per second of a single chain.</param>
-/// <param name="LaneShares">The fraction of the full rate with 1, 2, ... chains per thread; empty up to 0.7.</param>
+/// <param name="LaneShares">The fraction of the full rate with 1, 2, ... chains per thread.</param>
 /// <param name="NarrowLanes">The chains in a thread that has urgent ones; 0 if the node never narrows one.</param>
 internal readonly record struct NodeSpeed(
     uint Threads, uint Lanes, double FullRate, double ChainRate, IReadOnlyList<float> LaneShares, uint NarrowLanes)
