@@ -11,7 +11,7 @@ internal sealed partial class ReferencePage
         """
         Generated from the program by `make reference`; do not edit it by hand.
 
-        [Commands](#commands) · [Client flags](#client-flags) · [Superseded names](#superseded-names) ·
+        [Commands](#commands) · [Client flags](#client-flags) ·
         [Environment variables](#environment-variables) · [Exit codes](#exit-codes) · [Metrics](#metrics) · [Routes](#routes)
         """,
     ];
