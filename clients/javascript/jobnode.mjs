@@ -2528,7 +2528,7 @@ class Consumer {
   async #handBack(pull, ids, state, limit, prefer) {
     const query = state === UNSTARTED ? { unstarted: true } : { delay: `${state}ms` };
     await settle(this.#connection, "/nack", query, ids, { key: pull.key, limit, prefer }).catch(error => {
-      // A leader refuses nacks until it knows that every voter supports them.
+      // A node refuses every command until it knows the versions of the voters.
       if (error.status !== 501) throw error;
       warn(`results could not be handed back, so they return when their lease ends: ${error.message}`);
     });

@@ -397,7 +397,7 @@ class _Consumer:
             with pull.sending(limit):
                 _settle(self._connection, "/nack", query, ids, pull.key, "first-retry-ahead" if nack.has_failed else "")
         except Refused as rejection:
-            # A leader refuses nacks until it knows that every voter supports them.
+            # A node refuses every command until it knows the versions of the voters.
             if rejection.status != 501:
                 raise
             _warn(f"results could not be handed back, so they return when their lease ends: {rejection}")

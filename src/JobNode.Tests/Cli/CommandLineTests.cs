@@ -324,21 +324,21 @@ public sealed class CommandLineTests
     }
 
     [Theory]
-    [InlineData("serve --workers 2", "--workers")]
+    [InlineData("serve --workers 2", "Did you mean --threads?")]
     [InlineData("serve --voters 5", "--voters")]
     [InlineData("serve --reap-after=24h", "--reap-after")]
     [InlineData("serve --no-rebuild", "--no-rebuild")]
     [InlineData("serve --scrub-every 0", "--scrub-every")]
-    [InlineData("lock key --for 1s --place progress", "--place")]
-    [InlineData("lock key --for 1s --checkpoint progress", "--checkpoint")]
+    [InlineData("lock key --for 1s --place progress", "Did you mean --progress-file?")]
+    [InlineData("lock key --for 1s --checkpoint progress", "Did you mean --progress-file?")]
     [InlineData("restore nowhere.backup --data-dir /nowhere/data --advertise a", "--advertise")]
     [InlineData("members promote 1f2e", "promote")]
     [InlineData("bench load", "load")]
-    public async Task A_removed_flag_or_command_is_refused(string line, string name)
+    public async Task A_removed_flag_or_command_is_refused(string line, string hint)
     {
         CliRun run = await CliRun.OfAsync(line);
         Assert.Equal((2, null), (run.Code, run.Served));
-        Assert.Contains(name, run.Errors, StringComparison.Ordinal);
+        Assert.Contains(hint, run.Errors, StringComparison.Ordinal);
     }
 
     [Theory]

@@ -69,7 +69,8 @@ public sealed class OldNodeTests
             {
                 app.MapPost("/jobnode.Nodes/Greet", async http =>
                 {
-                    byte[] reply = new GreetReply { Address = "old:5001", Leader = "old:5001", Protocol = protocol }.ToByteArray();
+                    var greeting = new GreetReply { Address = "old:5001", Leader = "old:5001", Protocol = protocol };
+                    byte[] reply = greeting.ToByteArray();
                     http.Response.ContentType = "application/grpc";
                     await http.Response.Body.WriteAsync((byte[])[0, 0, 0, 0, (byte)reply.Length, .. reply]);
                     http.Response.AppendTrailer("grpc-status", "0");

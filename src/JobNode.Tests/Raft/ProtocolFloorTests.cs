@@ -44,6 +44,19 @@ public sealed class ProtocolFloorTests
     }
 
     [Fact]
+    public async Task A_voter_that_replays_an_old_log_may_snapshot_only_once_a_majority_has_reached_the_floor()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await CreateOldDataAsync(cluster);
+
+        await cluster.StartAsync(0);
+        Assert.False(cluster.Get<DowngradeGuard>(0).MaySnapshot);
+
+        await cluster.StartAsync(1);
+        await Wait.UntilAsync(() => cluster.Get<DowngradeGuard>(0).MaySnapshot, "a majority has reported");
+    }
+
+    [Fact]
     public async Task Entries_begin_with_a_command_that_stops_an_old_voter_until_the_last_one_has_reported()
     {
         await using var cluster = new ClusterUnderTest(3);

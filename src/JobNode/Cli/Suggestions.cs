@@ -52,6 +52,10 @@ internal static class Suggestions
             .. parsed.CommandResult.Command.Options.Where(option => !option.Hidden).Select(option => option.Name.TrimStart('-')),
         ];
         string[] similar = [.. FindSimilar(typed.TrimStart('-'), names).Select(name => $"--{name}").Except([typed])];
+        if (Variables.FindSuccessor(parsed.CommandResult.Command, typed) is { } successor)
+        {
+            return Ask([successor]);
+        }
 
         // By itself, --all-clients selects nothing. It only widens a filter, and job IDs cannot be combined with one.
         bool lacksFilter = names.Contains("batch")

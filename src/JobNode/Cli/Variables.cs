@@ -20,12 +20,12 @@ internal sealed partial class Variables
         "JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", "JOBNODE_TEST_LOAD_AVX512", "JOBNODE_TEST_SMALL_LOG",
     ];
 
-    /// <summary>Ignoring these would start computing on a voter, or abandon a lock's progress.</summary>
-    private static readonly (string Verb, string Name, string Successor)[] Removed =
+    /// <summary>Ignoring the variables of these would start computing on a voter, or abandon a lock's progress.</summary>
+    private static readonly (string Verb, string Flag, string Successor)[] RenamedFlags =
     [
-        ("serve", "JOBNODE_WORKERS", "JOBNODE_THREADS"),
-        ("lock", "JOBNODE_CHECKPOINT", "JOBNODE_PROGRESS_FILE"),
-        ("lock", "JOBNODE_PLACE", "JOBNODE_PROGRESS_FILE"),
+        ("serve", "--workers", "--threads"),
+        ("lock", "--checkpoint", "--progress-file"),
+        ("lock", "--place", "--progress-file"),
     ];
 
     private readonly Dictionary<string, string> _values = new(StringComparer.OrdinalIgnoreCase);
@@ -56,6 +56,10 @@ internal sealed partial class Variables
 
     public static string NameOf(string flag) => Prefix + flag.TrimStart('-').Replace('-', '_').ToUpperInvariant();
 
+    /// <summary>Returns the new name of a flag that a command no longer has, or null.</summary>
+    public static string? FindSuccessor(Command command, string flag) =>
+        Array.Find(RenamedFlags, renamed => renamed.Verb == command.Name && renamed.Flag == flag).Successor;
+
     /// <summary>Returns null if the variable is unset or empty.</summary>
     public string? Find(string name) => _values.GetValueOrDefault(name) is { Length: > 0 } value ? value : null;
 
@@ -65,11 +69,12 @@ internal sealed partial class Variables
     /// <exception cref="CliException">A variable is set that this command used to read.</exception>
     public void RejectRemoved(Command command)
     {
-        foreach ((string verb, string name, string successor) in Removed)
+        foreach ((string verb, string flag, string successor) in RenamedFlags)
         {
-            if (command.Name == verb && Find(name) is not null)
+            if (command.Name == verb && Find(NameOf(flag)) is not null)
             {
-                throw new CliException(ExitCode.Usage, $"the variable {name} no longer exists. Rename it to {successor}.");
+                throw new CliException(
+                    ExitCode.Usage, $"the variable {NameOf(flag)} no longer exists. Rename it to {NameOf(successor)}.");
             }
         }
     }

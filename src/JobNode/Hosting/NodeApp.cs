@@ -79,7 +79,8 @@ internal static class NodeApp
             PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {
                 port.Protocols = HttpProtocols.Http2;
-                new ConnectionLimits(ConnectionCounts.Of(ConnectionCounts.Ceiling, MemoryShares.HeapBytes), time, logger).UseOn(port);
+                var max = ConnectionCounts.Of(ConnectionCounts.Ceiling, MemoryShares.HeapBytes);
+                new ConnectionLimits(max, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Cluster);
                 certificates.UseOnClusterPort(port);
             });

@@ -59,8 +59,11 @@ internal sealed partial class ClusterMonitor(
     /// <exception cref="RpcException">This node is not the leader, or the other one is too old.</exception>
     public async Task<NodeSession?> ConnectAsync(Member node, CancellationToken token)
     {
-        if (LogProtocol.FindIncompatibility(node) is { } reason)
+        if (LogProtocol.FindIncompatibility(node) is { } incompatibility)
         {
+            string reason = voters.Negotiated.IsCompleted
+                ? $"{incompatibility} Most voters here are new enough, so upgrading that node will do."
+                : incompatibility;
             _rejections.Write(node.Address, reason);
             authFailures.Record(node.IsVoter ? node.Address : new Uri($"http://{node.Address}/").DnsSafeHost, reason);
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"The leader rejects this node: {reason}"));

@@ -208,7 +208,7 @@ internal sealed class ReplicatedJobs(
         }
 
         schedule.OnApplied(entry);
-        if (_writing.IsCompleted && schedule.TryBegin(_snapshot, entry.Index, queueBytes))
+        if (_writing.IsCompleted && downgrades.MaySnapshot && schedule.TryBegin(_snapshot, entry.Index, queueBytes))
         {
             BeginSnapshot(entry.Term, queueBytes);
         }
@@ -236,7 +236,7 @@ internal sealed class ReplicatedJobs(
         {
             try
             {
-                downgrades.WriteMarker();
+                downgrades.WriteMarkerForSnapshot();
                 Action? guard = schedule.Disk?.GuardJournal(directory);
                 _snapshot = SnapshotFile.Write(
                     directory, index, term, file => state.Write(file, guard + SnapshotFile.SyncInSteps(file)));
