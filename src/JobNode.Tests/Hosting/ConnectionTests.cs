@@ -22,8 +22,8 @@ public sealed class ConnectionTests
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(1.1);
 
     [Theory]
-    [InlineData(256, 1024, 576, 512, 512)]
-    [InlineData(512, 2048, 1152, 1024, 1024)]
+    [InlineData(256, 1024, 576, 512, 576)]
+    [InlineData(512, 2048, 1152, 1024, 1152)]
     [InlineData(1024, 2048, 2048, 1024, 2048)]
     [InlineData(1536, 3072, 3072, 1024, 3072)]
     [InlineData(2048, 4096, 4096, 1024, 4096)]

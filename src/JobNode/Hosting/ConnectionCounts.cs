@@ -15,22 +15,24 @@ internal sealed record ConnectionCounts(int Total, int PerAddress, int Uploads)
     /// <summary>The cluster port's limit, and the highest default of the API port.</summary>
     public static int Ceiling => (int)Math.Min(4096, ResourceLimits.OpenFiles / 3);
 
-    /// <summary>One address gets a quarter, but up to half where that is needed for the 1,024 that clients count on.</summary>
+    /// <summary>
+    /// One address gets a quarter, but up to half where that is needed for the 1,024 that clients count on. All of those may be
+    /// uploads, so there is room for an eighth more, or one address could shut out the others.
+    /// </summary>
     public static ConnectionCounts Of(int total, long heapBytes)
     {
         int perAddress = Math.Max(total / 4, Math.Min(1024, total / 2));
-        return new(total, perAddress, (int)Math.Clamp(heapBytes / HeapBytesPerUpload, perAddress, total));
+        return new(total, perAddress, (int)Math.Clamp(heapBytes / HeapBytesPerUpload, perAddress * 9 / 8, total));
     }
 
     /// <summary>
     /// A small node gets up to twice as many connections as uploads, so that from a container of 512 MiB on, it has 2,048. With
-    /// TLS it gets only an eighth more: each connection then takes 75 KiB outside the heap, which may fill three quarters of a
-    /// container.
+    /// TLS it gets no more: each connection then takes 75 KiB outside the heap, which may fill three quarters of a container.
     /// </summary>
     public static ConnectionCounts DefaultFor(long heapBytes, bool hasTls)
     {
         long uploads = heapBytes / HeapBytesPerUpload;
         ConnectionCounts plain = Of((int)Math.Min(Math.Max(uploads, Math.Min(2048, 2 * uploads)), Ceiling), heapBytes);
-        return hasTls ? plain with { Total = Math.Min(plain.Total, plain.Uploads * 9 / 8) } : plain;
+        return hasTls ? plain with { Total = plain.Uploads } : plain;
     }
 }
