@@ -20,6 +20,9 @@ internal sealed class JsonResponse(object value) : IResult
     /// <summary>It is dropped once it is serialized, because a slow reader keeps this response alive.</summary>
     private object? _value = value;
 
+    /// <summary>Set for a pull whose results no retry and no lease would bring back.</summary>
+    public bool IsUnrepeatable { get; init; }
+
     public Task ExecuteAsync(HttpContext httpContext)
     {
         s_json ??= new PoolingBufferWriter<byte>();
@@ -36,7 +39,9 @@ internal sealed class JsonResponse(object value) : IResult
             RequestMemory.Find(httpContext)?.Settle(json.WrittenCount);
             httpContext.Response.ContentType = "application/json";
             httpContext.Response.ContentLength = json.WrittenCount;
-            _ = httpContext.Response.BodyWriter.GetSpan(1); // Unasked, a reset stream offers no space, and Write would throw.
+
+            // On the cluster port, an HTTP/2 stream that was reset has an empty buffer unless a size is named, and Write throws.
+            _ = httpContext.Response.BodyWriter.GetSpan(1);
             httpContext.Response.BodyWriter.Write(json.WrittenMemory.Span);
         }
         finally
@@ -44,6 +49,7 @@ internal sealed class JsonResponse(object value) : IResult
             json.Clear();
         }
 
-        return httpContext.DisconnectIfStalledAsync(httpContext.Response.Body.FlushAsync(httpContext.RequestAborted));
+        Task sending = httpContext.Response.Body.FlushAsync(httpContext.RequestAborted);
+        return httpContext.DisconnectIfStalledAsync(sending, IsUnrepeatable);
     }
 }

@@ -223,6 +223,38 @@ public sealed class RequestMemoryTests
         }
     }
 
+    [Fact]
+    public async Task A_plain_pull_whose_client_seems_stalled_is_cut_off_only_if_another_request_waits_for_memory()
+    {
+        Needs.Linux();
+        TimeSpan idleTimeout = TimeSpan.FromSeconds(2);
+        await using ClusterUnderTest cluster = await StartAsync(nodes: 1, options => options with { IdleTimeout = idleTimeout });
+        await AssertServedAsync(SendAsync(cluster, 0, Post("/jobs?iterations=1", Lines(4096, _ => "b"))));
+        using TcpClient pull = await StallAsync("POST /pullCompleted?top=4096");
+        long heldByPull = LoadOf(cluster, 0).UsedBytes;
+        for (int timeouts = 0; timeouts < 2; timeouts++)
+        {
+            using TcpClient list = await StallAsync("GET /results?batch=b&limit=4096");
+            await Wait.UntilAsync(() => LoadOf(cluster, 0).UsedBytes <= heldByPull, "the list is cut off");
+        }
+
+        Assert.InRange(LoadOf(cluster, 0).UsedBytes, 1, heldByPull);
+
+        MemoryAllowance allowance = cluster.Get<MemoryAllowance>(0);
+        using MemoryAllowance.Share waiting = allowance.CreateShare();
+        await waiting.GrowAsync(allowance.Capacity);
+
+        await Assert.ThrowsAsync<IOException>(() => pull.GetStream().CopyToAsync(Stream.Null));
+
+        async Task<TcpClient> StallAsync(string request)
+        {
+            TcpClient client = await ConnectWithSmallBuffersAsync(cluster, 0);
+            await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"{request} HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+            await client.GetStream().ReadExactlyAsync(new byte[1]);
+            return client;
+        }
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -149,7 +149,11 @@ internal static class ResultEndpoints
             }
         }
 
-        JsonResponse Respond(Outcome outcome) => ToResponse(outcome, leaseMs != 0, canNack: keyKind == PullKeyKind.Once);
+        JsonResponse Respond(Outcome outcome) =>
+            new(outcome.Jobs.Select(job => ToView(job, isLeased: leaseMs != 0, canNack: keyKind == PullKeyKind.Once)).ToList())
+            {
+                IsUnrepeatable = leaseMs == 0 && clientKey == 0,
+            };
 
         async Task<bool> ReserveReadyAsync(TimeSpan leaderTimeout)
         {
@@ -165,9 +169,6 @@ internal static class ResultEndpoints
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
-
-    private static JsonResponse ToResponse(Outcome outcome, bool isLeased, bool canNack) =>
-        new(outcome.Jobs.Select(job => ToView(job, isLeased, canNack)).ToList());
 
     private static PullKeyKind KindOfKey(string? text, UInt128 key)
     {
