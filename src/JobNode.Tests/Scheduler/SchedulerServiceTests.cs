@@ -236,7 +236,7 @@ public sealed class SchedulerServiceTests
         cluster.DiskOf(0).Release();
         await Task.WhenAll(writes);
 
-        JobRecord last = cluster.JobsOf(0).Read(tables => tables.Jobs.Find(JobId.From(chunks[^1][0].Enqueue.Id)))!.Value;
+        JobRecord last = cluster.JobsOf(0).Read(tables => tables.Jobs.Find(JobId.From(chunks[^1][0].NewJob!.Id)))!.Value;
         Assert.InRange((int)last.Sequence, 0, Proposer.BackgroundCommandsPerEntry + 1);
     }
 

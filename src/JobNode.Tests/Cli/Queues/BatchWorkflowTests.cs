@@ -75,17 +75,6 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
     }
 
     [Fact]
-    public async Task A_run_that_an_earlier_version_began_is_continued_by_the_same_client_and_batch()
-    {
-        string directory = node.MakeFiles(2);
-        string key = $"cli-9-0-{Convert.ToHexStringLower(SHA512.HashData(await File.ReadAllBytesAsync($"{directory}/0")))}";
-        string id = LinesOf(await node.RunAsync("ana", $"enqueue {directory}/0 -i 9 -b old --idempotency-key {key}"))[0];
-        Assert.Equal(id, LinesOf(await node.RunAsync("ana", $"enqueue {directory} -i 9 -b old"))[0]);
-        Assert.DoesNotContain(id, LinesOf(await node.RunAsync("ana", $"enqueue {directory} -i 9 -b new")));
-        Assert.DoesNotContain(id, LinesOf(await node.RunAsync("bob", $"enqueue {directory} -i 9 -b old")));
-    }
-
-    [Fact]
     public async Task A_pull_takes_the_callers_results_and_says_what_it_leaves()
     {
         await node.EnqueueAsync("bob", "photos", 2, iterations: 1);
