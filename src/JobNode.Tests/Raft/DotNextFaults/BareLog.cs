@@ -7,7 +7,7 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Raft.DotNextFaults;
 
 /// <summary>DotNext's own write-ahead log in a temporary directory. A test can act before each commit and each read.</summary>
-internal sealed class BareLog : WriteAheadLog, IPersistentState
+internal class BareLog : WriteAheadLog, IPersistentState
 {
     private readonly TempPath _directory;
 

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -64,6 +65,21 @@ public sealed class ElectionFaultTests
         // One term behind, it wins.
         await candidate.Log.UpdateTermAsync(1, resetLastVote: true);
         await candidate.Raft.WaitForLeadershipAsync();
+    }
+
+    [Fact]
+    public async Task The_leadership_token_throws_after_a_failed_step_down()
+    {
+        await using var cluster = new BareCluster(2);
+        BareNode leader = await cluster.StartAsync(0, new LogWithoutNewTerms());
+        BareNode voter = await cluster.StartAsync(1);
+        await leader.LeadAsync();
+
+        await voter.Log.UpdateTermAsync(leader.Raft.Term + 1, resetLastVote: true);
+
+        await Wait.UntilAsync(
+            () => Record.Exception(() => leader.Raft.LeadershipToken) is UnreachableException { InnerException: IOException },
+            "the token throws");
     }
 
     [Fact]
@@ -165,5 +181,12 @@ public sealed class ElectionFaultTests
 
         // A barrier that waited would have returned its task before the timeout.
         Assert.True(barrier.IsCanceled);
+    }
+
+    /// <summary>It can begin a term of its own, but cannot store another node's.</summary>
+    private sealed class LogWithoutNewTerms : BareLog, IPersistentState
+    {
+        ValueTask IPersistentState.UpdateTermAsync(long term, bool resetLastVote, CancellationToken token) =>
+            ValueTask.FromException(new IOException("the disk has failed"));
     }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Extensions;
@@ -91,7 +92,7 @@ internal sealed class RaftNode
     {
         get
         {
-            CancellationToken libraryToken = _cluster.LeadershipToken;
+            CancellationToken libraryToken = ReadLeadershipToken();
             lock (_lock)
             {
                 if (libraryToken != _libraryToken)
@@ -219,6 +220,19 @@ internal sealed class RaftNode
         {
             _electionTimeout.OnTimerRenewed();
             await _standby.RevertToNormalModeAsync(token);
+        }
+    }
+
+    /// <summary>If DotNext cannot store a new term, it ends in a state whose token throws. The node then restarts.</summary>
+    private CancellationToken ReadLeadershipToken()
+    {
+        try
+        {
+            return _cluster.LeadershipToken;
+        }
+        catch (UnreachableException error) when (error.InnerException is LogFailedException)
+        {
+            return new CancellationToken(canceled: true);
         }
     }
 }
