@@ -24,8 +24,8 @@ public sealed class ConnectionTests
     [Theory]
     [InlineData(256, 1024, 576, 512, 576)]
     [InlineData(512, 2048, 1152, 1024, 1152)]
-    [InlineData(1024, 2048, 2048, 1024, 2048)]
-    [InlineData(1536, 3072, 3072, 1024, 3072)]
+    [InlineData(1024, 4096, 2048, 1024, 2048)]
+    [InlineData(1536, 4096, 3072, 1024, 3072)]
     [InlineData(2048, 4096, 4096, 1024, 4096)]
     [InlineData(65_536, 4096, 4096, 1024, 4096)]
     public void The_default_limits_grow_with_the_memory(long containerMiB, int plain, int withTls, int perAddress, int uploads)

@@ -26,13 +26,12 @@ internal sealed record ConnectionCounts(int Total, int PerAddress, int Uploads)
     }
 
     /// <summary>
-    /// A small node gets up to twice as many connections as uploads, so that from a container of 512 MiB on, it has 2,048. With
-    /// TLS it gets no more: each connection then takes 75 KiB outside the heap, which may fill three quarters of a container.
+    /// Other connections are cheap, so a node gets about twice as many as uploads: 2,048 in a container of 512 MiB. With TLS it
+    /// gets no more: each connection then takes 75 KiB outside the heap, which may fill three quarters of a container.
     /// </summary>
     public static ConnectionCounts DefaultFor(long heapBytes, bool hasTls)
     {
-        long uploads = heapBytes / HeapBytesPerUpload;
-        ConnectionCounts plain = Of((int)Math.Min(Math.Max(uploads, Math.Min(2048, 2 * uploads)), Ceiling), heapBytes);
+        ConnectionCounts plain = Of((int)Math.Min(2 * heapBytes / HeapBytesPerUpload, Ceiling), heapBytes);
         return hasTls ? plain with { Total = plain.Uploads } : plain;
     }
 }

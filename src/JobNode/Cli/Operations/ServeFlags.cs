@@ -102,8 +102,8 @@ internal sealed class ServeFlags(Verb verb)
         "--max-jobs-per-client", "The same limit for each client (default: half of --max-jobs).", 1, Limits.MaxJobs));
 
     private readonly Option<int?> _maxConnections = verb.Define(Flags.Number(
-        "--max-connections", "Maximum concurrent API connections (default: by the memory, from 2048 at 512 MiB, or 1152 "
-        + "with TLS, to 4096 at 2 GiB; at most a third of the open file limit).", 8, 1_000_000));
+        "--max-connections", "Maximum concurrent API connections (default: by the memory, 2048 at 512 MiB and 4096 from "
+        + "1 GiB, or about half with TLS below 2 GiB; at most a third of the open file limit).", 8, 1_000_000));
 
     private readonly Option<long?> _maxMemory = verb.Define(Flags.Size(
         "--max-memory", "Near this much memory, evict history early, and then reject new jobs; 0: no limit "
