@@ -9,8 +9,11 @@ read_version() {
 
 is_supported() { [[ $1 =~ ^([0-9]+)\.([0-9]+)\. ]] && ((BASH_REMATCH[1] > 0 || BASH_REMATCH[2] >= 34)); }
 
+# A package without a man page names no version. That is no reason to refuse it if there is no cluster to harm.
 check_package_version() {
-    is_supported "$(read_version <"$package")" ||
+    local version
+    version=$(read_version <"$package")
+    [ -z "$version$existing" ] || is_supported "$version" ||
         fail "$package is not a package of jobnode 0.34 or later. Nothing was changed. Run 'make archive', or set PACKAGE to" \
             "a release's package."
 }
