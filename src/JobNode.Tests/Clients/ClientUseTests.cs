@@ -31,13 +31,6 @@ public sealed class ClientUseTests
         await new Cluster(process.argv[1]).status()' --
         """;
 
-    private const string TwoAddresses = """
-        const addresses = ["127.0.0.2", "127.0.0.1"].map(address => ({ address, family: 4 }));
-        (await import("node:dns")).default.lookup = (host, { all }, done) =>
-          process.nextTick(done, null, all ? addresses : addresses[0].address, 4);
-        console.log(await new Cluster("two.test:PORT", { retryTimeout: 0 }).enqueue("x", 1));
-        """;
-
     [Theory]
     [InlineData("10.0.0.1", "http://10.0.0.1:5000")]
     [InlineData("10.0.0.1:8080", "http://10.0.0.1:8080")]
@@ -199,7 +192,12 @@ public sealed class ClientUseTests
             *resolve("127.0.0.2", port, *rest, **more), *resolve("127.0.0.1", port, *rest, **more)]
         print(jobnode.Cluster("two.test:PORT", retry_timeout=0).enqueue("x", 1))
         """)]
-    [InlineData(JavaScript, TwoAddresses)]
+    [InlineData(JavaScript, """
+        const addresses = ["127.0.0.2", "127.0.0.1"].map(address => ({ address, family: 4 }));
+        (await import("node:dns")).default.lookup = (host, { all }, done) =>
+          process.nextTick(done, null, all ? addresses : addresses[0].address, 4);
+        console.log(await new Cluster("two.test:PORT", { retryTimeout: 0 }).enqueue("x", 1));
+        """)]
     public async Task A_names_silent_address_is_skipped(string program, string code)
     {
         Needs.Linux();
