@@ -1,5 +1,5 @@
 // SHA-256 of a single message, using AVX2 and BMI2. Called from X86OneLane.cs and compiled by C.targets, for x64 only. It is in C
-// because .NET 10 uses RORX only for 64-bit registers, and so adds a copy to each of the six rotations in a round.
+// because .NET 11 uses RORX only for 64-bit registers, and so adds a copy to each of the six rotations in a round.
 //
 // The rounds run in general-purpose registers. The message schedules of two blocks are computed in vectors, during the rounds of
 // the first, as in StreamKernelWriter.
