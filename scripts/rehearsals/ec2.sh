@@ -205,8 +205,9 @@ terminate_last() {
     until_true voters_are 2
 }
 
+# A start would only join a run that the timer has begun, and that may have read the status too early.
 let_a_minute_pass() {
-    for id in "${!launched[@]}"; do inside "$id" systemctl start jobnode-publish 2>/dev/null || true; done
+    for id in "${!launched[@]}"; do inside "$id" systemctl restart jobnode-publish 2>/dev/null || true; done
 }
 count_iterations() {
     for id in "${!launched[@]}"; do

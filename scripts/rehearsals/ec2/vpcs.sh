@@ -53,7 +53,7 @@ play_team() {
     . "$HOME/.aws/jobnode-eu-central-1/env"
     tokens=$(printf '%s\n' "* enqueue,pull" "$(openssl rand -hex 32) enqueue,pull,own ann" "$(openssl rand -hex 32) admin deploy")
     aws ssm put-parameter --overwrite --type SecureString --name /jobnode/jobnode/api-tokens --value "$tokens" >/dev/null
-    for id in "${!launched[@]}"; do inside "$id" systemctl start jobnode-secrets; done
+    for id in "${!launched[@]}"; do inside "$id" systemctl restart jobnode-secrets; done
     with_hosts deploy/deploy.sh WorkersMax=2 || fail "deploy.sh failed"
     says "Saved a backup as s3://$BUCKET/"
     # shellcheck source=/dev/null
