@@ -138,6 +138,30 @@ public sealed class DashboardInvitationTests
     }
 
     [Fact]
+    public async Task A_sign_out_also_signs_out_the_tabs_that_have_their_own_copy_of_the_token_but_not_another_user()
+    {
+        await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
+        string ana = await cluster.SucceedAsync("tokens add ana --scopes enqueue,pull,own");
+        await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/");
+        OpenPage same = await open.DuplicateAsync();
+        OpenPage other = await open.DuplicateAsync();
+        (OpenPage, string, string)[] tabs =
+            [(open, ana, "ana"), (same, ana, "ana"), (other, await cluster.SucceedAsync("tokens add bob --scopes pull"), "bob")];
+        foreach ((OpenPage tab, string token, string name) in tabs)
+        {
+            await PasteAsync(tab, token);
+            await Expect(tab.Page.Locator("#caller")).ToHaveTextAsync(name);
+        }
+
+        await open.Button("Sign out").ClickAsync();
+
+        await Expect(same.Dialog).ToContainTextAsync("Paste the invitation");
+        await Expect(same.Page.Locator("#caller")).ToBeEmptyAsync();
+        await other.Page.ReloadAsync();
+        await Expect(other.Page.Locator("#caller")).ToHaveTextAsync("bob");
+    }
+
+    [Fact]
     public async Task Staying_signed_in_signs_in_the_other_tabs()
     {
         await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);

@@ -22,6 +22,14 @@ export const startOver = () => {
   location.reload();
 };
 
+/** Carries the name of whoever has signed out. Unless the user stays signed in, each tab has its own copy of the token. */
+const signOuts = new BroadcastChannel("jobnode-sign-out");
+signOuts.onmessage = ({ data: name }) => {
+  if (!caller.token || name !== caller.name) return;
+  forgetToken();
+  startOver();
+};
+
 const signOut = async () => {
   if (hasUnsavedWork() && !confirm("Sign out? That stops sending, and drops the pulled results that are not saved.")) return;
   isSigningOut = true;
@@ -35,6 +43,7 @@ const signOut = async () => {
     }
   }
   forgetToken();
+  signOuts.postMessage(caller.name);
   isSigningOut = false;
   startOver();
 };
