@@ -154,7 +154,7 @@ public sealed class DashboardFormTests
             await open.Page.Locator(field).FillAsync(other);
             await Expect(note).ToContainTextAsync("both sets of jobs will stay");
             await open.Page.Locator(field).FillAsync(same);
-            await Expect(note).ToContainTextAsync("only new and edited files get jobs");
+            await Expect(note).ToContainTextAsync("unchanged files keep their jobs, unless those were cancelled or have expired");
         }
 
         await open.Button("Send").ClickAsync();
@@ -173,6 +173,71 @@ public sealed class DashboardFormTests
     }
 
     [Fact]
+    public async Task Another_nodes_page_offers_the_settings_that_the_folder_has_in_its_batch()
+    {
+        using var folder = new UploadDirectory("f/edited", "f/kept", "of/1");
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartIdleAsync();
+        await SendToBatchAsync(cluster, folder, "f", "9007199254740993");
+        await SendToBatchAsync(cluster, folder, "of", "7");
+        File.WriteAllText(folder.PathOf("f/edited"), "edited");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(1, "/")}");
+        ILocator note = open.Page.Locator("#earlier-run");
+
+        await open.DropAsync(folder.PathOf("f"));
+        await open.Page.Locator("#batch").FillAsync("mine");
+
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("9007199254740993");
+        await Expect(note).ToContainTextAsync("These are the settings that this folder has in the batch.");
+        await open.Page.Locator("#priority").FillAsync("1");
+        await Expect(note).ToContainTextAsync("had other settings (iterations 9007199254740993, SHA-512, priority 0, no proof)");
+        await open.Page.Locator("#priority").FillAsync("0");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 1 new job.");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task Send_shows_the_settings_of_an_earlier_run_that_the_cluster_reports_only_after_the_click()
+    {
+        using var folder = new UploadDirectory("mine/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await SendToBatchAsync(cluster, folder, "mine", "1M");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        var held = new TaskCompletionSource<IRoute>();
+        await open.Page.RouteAsync(url => url.Contains("search=mine"), held.SetResult, new() { Times = 1 });
+        await open.DropAsync(folder.PathOf("mine"));
+        await open.Field("Iterations").FillAsync("5");
+        await Expect(open.Page.Locator("#estimate")).ToContainTextAsync("of 5 iterations");
+
+        await open.Button("Send").ClickAsync();
+        await Wait.UntilAsync(() => held.Task.IsCompleted, "the page asks for the folder's jobs");
+        await (await held.Task).ContinueAsync();
+
+        await Expect(open.Page.Locator("#earlier-run")).ToContainTextAsync("had other settings (iterations 1000000");
+        await open.Field("Iterations").FillAsync("1M");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 0 new jobs.");
+        Assert.Equal(1_000_000ul, Assert.Single(await ListAsync(cluster)).Iterations);
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task The_form_says_if_the_cluster_cannot_report_an_earlier_run()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        await open.Page.RouteAsync(url => url.Contains("search=f"), route => route.AbortAsync());
+
+        await open.DropAsync(folder.PathOf("f"));
+
+        await Expect(open.Page.Locator("#earlier-run"))
+            .ToHaveTextAsync("The batch may have an earlier run with other settings. The node is unreachable.");
+    }
+
+    [Fact]
     public async Task A_folder_keeps_its_settings_whether_it_is_sent_alone_or_with_others()
     {
         using var folder = new UploadDirectory("f/1", "g/1", "h/1");
@@ -187,7 +252,7 @@ public sealed class DashboardFormTests
         await open.Page.ReloadAsync();
 
         await open.DropAsync(folder.PathOf("f"), folder.PathOf("g"));
-        await Expect(note).ToContainTextAsync("only new and edited files get jobs. That run had other folders");
+        await Expect(note).ToContainTextAsync("or have expired. That run had other folders");
         await open.Button("Send").ClickAsync();
         await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 1 new job.");
         await open.Page.ReloadAsync();
@@ -261,6 +326,17 @@ public sealed class DashboardFormTests
 
         await Expect(open.Page.Locator("#text")).ToHaveValueAsync("seed");
         open.AssertNoErrors();
+    }
+
+    /// <summary>Sends a folder to the batch "mine", from a new browser at the first node.</summary>
+    private static async Task SendToBatchAsync(ClusterUnderTest cluster, UploadDirectory folder, string name, string iterations)
+    {
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await open.DropAsync(folder.PathOf(name));
+        await open.Page.Locator("#batch").FillAsync("mine");
+        await open.Field("Iterations").FillAsync(iterations);
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
     }
 
     private static async Task<IReadOnlyList<JobView>> ListAsync(ClusterUnderTest cluster) =>

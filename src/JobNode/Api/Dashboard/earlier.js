@@ -1,15 +1,18 @@
-// The settings of this browser's earlier runs, in localStorage. With any others, a folder's files would all get a second job.
+// The settings of a folder's earlier runs. With any others, its files would all get a second job. localStorage has those of this
+// browser at this node's address. Of other runs, the cluster has only the jobs.
 import { caller } from "./api.js";
 import { hashTitleOf } from "./functions.js";
-import { sourceOf } from "./names.js";
+import { escapePath, sourceOf } from "./names.js";
+import { readJobs } from "./paging.js";
 import { isInFolder } from "./run.js";
 
 /**
  * @typedef {{ source: string, fields: Record<string, string>, isComplete: boolean, replaces?: boolean }} EarlierRun
- * Only an interrupted run has `replaces`.
+ * Only an interrupted run has `replaces`. The source is empty if the run is known only from its jobs.
  */
 
 const maxBatches = 10; // per source
+const maxMatches = 100; // a search for "photos/" also finds "old photos/"
 const replaces = "In its batch, a folder replaces an earlier one with the same name and settings.";
 
 /**
@@ -41,6 +44,21 @@ const runsOf = source => {
  * @param {string[]} sources @param {string} [batch]
  */
 export const findRun = (sources, batch) => sources.flatMap(runsOf).find(run => batch === undefined || run.fields.batch === batch);
+
+/**
+ * The run that sent the caller's last job from this folder to a batch. A cancelled job's count may have been mistyped.
+ * @param {string} folder @param {string} batch @returns {Promise<EarlierRun | undefined>}
+ */
+export const readRun = async (folder, batch) => {
+  const search = escapePath(`${folder}/`);
+  const { jobs } = await readJobs({ batch, client: caller.name, search, sort: "-time" }, maxMatches, () => true);
+  const job = jobs.find(({ name, state }) => name?.startsWith(search) && state !== "cancelled");
+  return job && { source: "", fields: fieldsOf(job), isComplete: true };
+};
+
+/** A job's settings, as in a request. @param {import("./common.js").Job} job @returns {Record<string, string>} */
+export const fieldsOf = ({ iterations, hash, priority, batch, proof }) =>
+  ({ iterations: String(iterations), hash, priority: String(priority), batch: batch ?? "", ...proof && { proof: "true" } });
 
 /** @param {string} source @param {string} batch @param {EarlierRun | undefined} run none forgets the last one */
 export const rememberRun = (source, batch, run) => {
@@ -77,15 +95,18 @@ const findDifference = (earlier, source, fields) => {
 /**
  * Says what a run would do to the jobs that its files already have.
  * @param {string[]} sources see sourcesOf @param {Record<string, string>} fields @param {boolean} hasFolder
+ * @param {EarlierRun | undefined} listed see readRun
  * @returns {{ text?: string, tone?: string }}
  */
-export const compareWithEarlier = (sources, fields, hasFolder) => {
-  const runs = sources.map(source => findRun([source], fields.batch) ?? findRun([source]));
+export const compareWithEarlier = (sources, fields, hasFolder, listed) => {
+  const runs = sources.map(source => findRun([source], fields.batch) ?? listed ?? findRun([source]));
   const difference = runs.map(run => findDifference(run, sources[0], fields)).find(Boolean), earlier = runs.find(Boolean);
   if (difference) return { text: difference, tone: "wait" };
   if (!earlier) return hasFolder && fields.batch !== "" ? { text: replaces } : {};
+  if (earlier === listed) return { text: `These are the settings that this folder has in the batch. ${replaces}` };
   if (!earlier.isComplete) return { text: "These are the settings of the interrupted run, so only the missing files get jobs." };
   const replacement = earlier.source === sources[0] ? replaces : "That run had other folders, so its jobs stay in the list.";
-  const text = "These are the settings of the earlier run, so only new and edited files get jobs.";
+  const text = "With these settings of the earlier run, unchanged files keep their jobs, unless those were cancelled or have "
+    + "expired.";
   return { text: fields.batch ? `${text} ${replacement}` : text };
 };

@@ -2,7 +2,7 @@
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
 import { byId, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
-import { compareWithEarlier, findRun, sourcesOf } from "./earlier.js";
+import { compareWithEarlier, fieldsOf, findRun, readRun, sourcesOf } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -43,6 +43,11 @@ let generation = 0, typing = 0;
 let answer = null;
 /** Of the chosen files, if an earlier run may have sent them. @type {string[]} */
 let sources = [];
+/**
+ * What the cluster has said about the chosen folder in the named batch. It is asked only if this browser knows no such run.
+ * @type {{ run?: import("./earlier.js").EarlierRun, error?: string, pending?: Promise<void> }}
+ */
+let lookup = {};
 let draft = ""; // the text that the sample has taken the place of
 
 /** The fields that the user has set for the next job. Choosing files does not change them. @type {Set<EventTarget | null>} */
@@ -55,6 +60,7 @@ form.addEventListener("input", ({ target }) => {
     prefill(earlier.fields);
     estimate();
   }
+  if (target === batch) lookUpRun();
   showEarlierRun();
 });
 
@@ -66,9 +72,33 @@ const readFields = () => ({
 
 const showEarlierRun = () => {
   const isCompared = sources.length > 0 && !replace.checked;
-  const { text = "", tone = "" } = isCompared ? compareWithEarlier(sources, readFields(), chosen.some(isInFolder)) : {};
+  const note = lookup.error ? { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" }
+    : compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup.run);
+  const { text = "", tone = "" } = isCompared ? note : {};
   setText(byId("earlier-run"), text);
   byId("earlier-run").className = tone;
+};
+
+const lookUpRun = () => {
+  const file = chosen.find(isInFolder), name = readFields().batch;
+  /** @type {typeof lookup} */
+  const current = {};
+  lookup = current;
+  if (!file || !name || sources.length === 0 || findRun(sources, name)) return;
+  current.pending = (async () => {
+    try {
+      current.run = await readRun(file.path.split("/")[0], name);
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error;
+      current.error = error.message;
+    }
+    current.pending = undefined;
+    if (lookup !== current) return;
+    if (!current.run) return showEarlierRun();
+    prefill(current.run.fields);
+    if (document.activeElement === iterations && !edited.has(iterations)) iterations.select();
+    estimate();
+  })();
 };
 
 /** @param {Estimate} estimate @param {number} jobs */
@@ -148,6 +178,7 @@ const reset = () => {
   if (isPrefilled || chosen.length > 0) edited.clear(); // they were meant for these files
   chosen = [];
   sources = [];
+  lookup = {};
   draft = "";
   replace.checked = false;
   isAgain = isPrefilled = false;
@@ -176,6 +207,7 @@ onChosen((items, name, askedBatch) => {
   const resumed = askedBatch ?? (last?.isComplete ? undefined : last?.fields.batch);
   const target = edited.has(batch) || resumed === undefined ? readFields().batch : resumed;
   if (last) prefill({ ...(findRun(sources, target) ?? last).fields, batch: target });
+  lookUpRun();
   const roots = new Set(chosen.map(file => file.path.split("/")[0]));
   const hasText = textInput.value !== "" && textInput.value !== sampleText;
   const hint = hasText ? " Your text is not sent now: it stays in the form for the next job." : "";
@@ -185,10 +217,7 @@ onChosen((items, name, askedBatch) => {
 /** @param {Job} job */
 export const sendAgain = job => {
   edited.clear();
-  prefill({
-    iterations: String(job.iterations), hash: job.hash, priority: String(job.priority), batch: job.batch ?? "",
-    proof: String(job.proof),
-  });
+  prefill(fieldsOf(job));
   isAgain = true;
   if (job.name === sampleName) return openSample();
   if (job.name === null) return open("The cluster does not keep a job's data: choose the file or type the text again.");
@@ -218,6 +247,11 @@ form.onsubmit = async event => {
   if (replace.checked && batch.value.trim() === "") {
     setText(byId("send-error"), "Name the batch whose list these jobs should replace.");
     return batch.focus();
+  }
+  if (lookup.pending && !replace.checked) {
+    const asked = lookup;
+    await asked.pending;
+    if (asked.run || lookup !== asked) return; // the user has not seen these settings, or has changed the form since
   }
   if (!await estimate()) return iterations.focus();
 
