@@ -36,9 +36,10 @@ internal static partial class Dashboard
 
     private static Asset BuildPage(string? manualUrl)
     {
-        var script = new StringBuilder("\n");
-        AddModule("page", [], script);
-        string style = LayoutRegex().Replace(ReadResource("page.css"), "");
+        var modules = new StringBuilder("\n");
+        AddModule("page", [], modules);
+        string script = LineBreakRegex().Replace($"{modules}", "");
+        string style = LineBreakRegex().Replace(LayoutRegex().Replace(ReadResource("page.css"), ""), "");
         string functions = string.Concat(HashFunction.All.Select(function =>
             $"<option value={function.Name}{(function == HashSetting.Default ? " selected" : "")}>{function.Title}</option>"));
         string page = LayoutRegex().Replace(ReadResource("page.html"), "")
@@ -46,7 +47,7 @@ internal static partial class Dashboard
             .Replace("<!-- functions -->", functions, StringComparison.Ordinal)
             .Replace("<link rel=\"stylesheet\" href=\"dashboard/page.css\">", $"<style>{style}</style>", StringComparison.Ordinal)
             .Replace(" src=\"dashboard/page.js\"></script>", $">{script}</script>", StringComparison.Ordinal);
-        return new Asset("text/html", page, CspHash($"{script}"), CspHash(style));
+        return new Asset("text/html", page, CspHash(script), CspHash(style));
     }
 
     /// <summary>Appends a module after its imports, wrapped in an IIFE that returns its exports.</summary>
@@ -88,6 +89,10 @@ internal static partial class Dashboard
         RegexOptions.ExplicitCapture | RegexOptions.Multiline,
         InputParser.RegexTimeoutMs)]
     private static partial Regex LayoutRegex();
+
+    /// <summary>The line breaks that JavaScript and CSS can do without, as long as each statement ends in a semicolon.</summary>
+    [GeneratedRegex(@"(?<=[;,{}])\n+", RegexOptions.None, InputParser.RegexTimeoutMs)]
+    private static partial Regex LineBreakRegex();
 
     [GeneratedRegex(
         """^import (?:(?<names>\{[^}]+\}) from )?"\./(?<module>\w+)\.js";$""",
