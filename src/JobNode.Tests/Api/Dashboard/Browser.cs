@@ -13,7 +13,7 @@ internal static class Browser
     public const string Program = "chromium-headless-shell|chromium|chromium-browser";
 
     /// <summary>Generous, so that a busy machine does not cause failures. Only a failing test waits this long.</summary>
-    private const int TimeoutMs = 120_000;
+    public const int TimeoutMs = 120_000;
 
     /// <summary>Playwright's driver closes it when this process exits.</summary>
     private static readonly Lazy<Task<IBrowser>> s_chromium = new(LaunchAsync);
@@ -153,6 +153,14 @@ internal sealed class OpenPage : IAsyncDisposable
         var tab = new OpenPage(await Page.Context.NewPageAsync(), new Uri(Page.Url).GetLeftPart(UriPartial.Authority));
         await tab.Page.GotoAsync(Page.Url);
         return tab;
+    }
+
+    /// <summary>Holds the next request whose URL has this part. The inner task ends when the page has made it.</summary>
+    public async Task<Task<IRoute>> HoldNextAsync(string part)
+    {
+        var held = new TaskCompletionSource<IRoute>(TaskCreationOptions.RunContinuationsAsynchronously);
+        await Page.RouteAsync(url => url.Contains(part), route => held.TrySetResult(route), new() { Times = 1 });
+        return held.Task.WaitAsync(TimeSpan.FromMilliseconds(Browser.TimeoutMs));
     }
 
     /// <summary>Clicks a download button and returns the file's content.</summary>

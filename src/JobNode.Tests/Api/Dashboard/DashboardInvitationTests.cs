@@ -4,6 +4,7 @@ using JobNode.Security;
 using JobNode.Security.Enrollment;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
+using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api.Dashboard;
@@ -85,6 +86,33 @@ public sealed class DashboardInvitationTests
             string all = await open.Page.EvaluateAsync<string>("() => document.title + document.body.innerHTML");
             Assert.All((string[])[batch, "salaries", "unreachable"], text => Assert.DoesNotContain(text, all));
         }
+    }
+
+    [Fact]
+    public async Task A_sign_in_while_the_page_still_tries_a_revoked_token_does_not_reload_it()
+    {
+        await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
+        string ana = await cluster.SucceedAsync("tokens add ana --scopes enqueue,pull,own");
+        string bob = await cluster.SucceedAsync("tokens add bob --scopes enqueue,pull,own");
+        await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/");
+        await PasteAsync(open, ana);
+        await Expect(open.Page.Locator("#caller")).ToHaveTextAsync("ana");
+        await cluster.SucceedAsync("tokens remove ana");
+        await Expect(open.Page.Locator("#reason")).ToHaveTextAsync("Sign in to see this cluster.");
+        IRoute withRevokedToken = await await open.HoldNextAsync("/caller");
+        await open.Page.EvaluateAsync("() => { window.isSameLoad = true; }");
+
+        await PasteAsync(open, bob);
+        await Expect(open.Dialog).ToBeHiddenAsync();
+        await withRevokedToken.ContinueAsync();
+
+        await Expect(open.Page.Locator("#caller")).ToHaveTextAsync("bob");
+        for (int polls = 0; polls < 2; polls++)
+        {
+            await open.Page.WaitForResponseAsync("**/status");
+        }
+
+        Assert.True(await open.Page.EvaluateAsync<bool>("() => window.isSameLoad === true"), "the page was reloaded");
     }
 
     [Fact]

@@ -50,7 +50,7 @@ export const segmentOf = text => {
  * @param {string} path
  * @param {Record<string, string>} [extra] headers
  * @param {number} [timeoutMs] generous by default, for slow connections
- * @returns {Promise<{ text: string, headers: Headers }>}
+ * @returns {Promise<{ text: string, headers: Headers, token: string | null }>} with the token that the node has accepted
  */
 export const exchange = async (method, path, extra, timeoutMs = 60000) => {
   const token = readToken();
@@ -62,7 +62,7 @@ export const exchange = async (method, path, extra, timeoutMs = 60000) => {
   // The user may have entered another token while the request was in flight.
   if (response.status === 401 && token !== readToken()) return exchange(method, path, extra, timeoutMs);
   if (!response.ok) throw new ApiError(response.status, text, response.headers.get("Retry-After"));
-  return { text, headers: response.headers };
+  return { text, headers: response.headers, token };
 };
 
 /** Only a leader answers these reads. Without one, the node holds each for ten seconds. */
@@ -129,9 +129,9 @@ export const mayOnlyCancel = work => !mayChange(work) && caller.may.includes("ca
 
 /** Fetches the caller's permissions once per token. The style sheet hides the controls that they do not allow. */
 export const readCaller = async () => {
-  const token = readToken();
-  if (caller.token === token) return;
-  Object.assign(caller, JSON.parse(await request("GET", "caller")), { token });
+  if (caller.token === readToken()) return;
+  const { text, token } = await exchange("GET", "caller");
+  Object.assign(caller, JSON.parse(text), { token });
   document.body.dataset.may = caller.may.join(" ");
   document.body.classList.toggle("anonymous", isAnonymous());
   byId("open-work").hidden = false;
