@@ -39,7 +39,7 @@ internal static partial class Dashboard
         var modules = new StringBuilder("\n");
         AddModule("page", [], modules);
         string script = LineBreakRegex().Replace($"{modules}", "");
-        string style = LineBreakRegex().Replace(LayoutRegex().Replace(ReadResource("page.css"), ""), "");
+        string style = StyleSpaceRegex().Replace(LayoutRegex().Replace(ReadResource("page.css"), ""), "");
         string functions = string.Concat(HashFunction.All.Select(function =>
             $"<option value={function.Name}{(function == HashSetting.Default ? " selected" : "")}>{function.Title}</option>"));
         string page = LayoutRegex().Replace(ReadResource("page.html"), "")
@@ -90,9 +90,13 @@ internal static partial class Dashboard
         InputParser.RegexTimeoutMs)]
     private static partial Regex LayoutRegex();
 
-    /// <summary>The line breaks that JavaScript and CSS can do without, as long as each statement ends in a semicolon.</summary>
+    /// <summary>The line breaks that JavaScript can do without, as long as each statement ends in a semicolon.</summary>
     [GeneratedRegex(@"(?<=[;,{}])\n+", RegexOptions.None, InputParser.RegexTimeoutMs)]
     private static partial Regex LineBreakRegex();
+
+    /// <summary>The white space and comments around CSS punctuation. So no string may have a brace or a semicolon.</summary>
+    [GeneratedRegex(@"(?<=[;{}])(\s|/\*[^*]*\*/)+| (?=[{}])|(?<=\w:) ", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
+    private static partial Regex StyleSpaceRegex();
 
     [GeneratedRegex(
         """^import (?:(?<names>\{[^}]+\}) from )?"\./(?<module>\w+)\.js";$""",
