@@ -11,6 +11,8 @@ namespace JobNode.Tests.Api.Dashboard;
 [SystemTest(Browser.Program)]
 public sealed class DashboardFormTests
 {
+    private const string Looking = "Looking for an earlier run …";
+
     [Fact]
     public async Task A_count_above_2_to_the_53_is_shown_sorted_and_sent_again_exactly()
     {
@@ -205,15 +207,14 @@ public sealed class DashboardFormTests
         await cluster.StartIdleAsync();
         await SendToBatchAsync(cluster, folder, "mine", "1M");
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
-        var held = new TaskCompletionSource<IRoute>();
-        await open.Page.RouteAsync(url => url.Contains("search=mine"), held.SetResult, new() { Times = 1 });
+        Task<IRoute> search = await open.HoldNextAsync("search=mine");
         await open.DropAsync(folder.PathOf("mine"));
         await open.Field("Iterations").FillAsync("5");
         await Expect(open.Page.Locator("#estimate")).ToContainTextAsync("of 5 iterations");
 
         await open.Button("Send").ClickAsync();
-        await Wait.UntilAsync(() => held.Task.IsCompleted, "the page asks for the folder's jobs");
-        await (await held.Task).ContinueAsync();
+        await Expect(open.Page.Locator("#earlier-run")).ToHaveTextAsync(Looking);
+        await (await search).ContinueAsync();
 
         await Expect(open.Page.Locator("#earlier-run")).ToContainTextAsync("had other settings (iterations 1000000");
         await open.Field("Iterations").FillAsync("1M");
@@ -223,18 +224,71 @@ public sealed class DashboardFormTests
         open.AssertNoErrors();
     }
 
+    [Theory]
+    [InlineData("1000", false)]
+    [InlineData("7", true)]
+    public async Task Settings_that_arrive_after_the_click_hold_the_folder_back_only_if_they_change_the_form(
+        string iterations, bool isHeldBack)
+    {
+        using var folder = new UploadDirectory("mine/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await SendToBatchAsync(cluster, folder, "mine", iterations);
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        Task<IRoute> search = await open.HoldNextAsync("search=mine");
+        await open.DropAsync(folder.PathOf("mine"));
+
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#earlier-run")).ToHaveTextAsync(Looking);
+        await (await search).ContinueAsync();
+
+        if (isHeldBack)
+        {
+            await Expect(open.Page.Locator("#estimate")).ToContainTextAsync($"of {iterations} iterations");
+            await open.Button("Send").ClickAsync();
+        }
+
+        await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 0 new jobs.");
+        open.AssertNoErrors();
+    }
+
     [Fact]
-    public async Task The_form_says_if_the_cluster_cannot_report_an_earlier_run()
+    public async Task If_the_cluster_cannot_report_an_earlier_run_the_form_says_so_before_it_sends()
     {
         using var folder = new UploadDirectory("f/1");
-        await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await Browser.OpenAsync(node.Url);
-        await open.Page.RouteAsync(url => url.Contains("search=f"), route => route.AbortAsync());
-
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        ILocator note = open.Page.Locator("#earlier-run");
+        Task<IRoute> search = await open.HoldNextAsync("search=f");
         await open.DropAsync(folder.PathOf("f"));
 
-        await Expect(open.Page.Locator("#earlier-run"))
-            .ToHaveTextAsync("The batch may have an earlier run with other settings. The node is unreachable.");
+        await open.Button("Send").ClickAsync();
+        await Expect(note).ToHaveTextAsync(Looking);
+        await (await search).AbortAsync();
+
+        await Expect(note).ToHaveTextAsync("The batch may have an earlier run with other settings. The node is unreachable.");
+        await open.Field("Iterations").FillAsync("5");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync("1 file sent.");
+        Assert.Equal(5ul, Assert.Single(await ListAsync(cluster)).Iterations);
+    }
+
+    [Fact]
+    public async Task Of_several_folders_any_one_may_have_the_earlier_settings()
+    {
+        using var folder = new UploadDirectory("mine/1", "new/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await SendToBatchAsync(cluster, folder, "mine", "7");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+
+        await open.DropAsync(folder.PathOf("new"), folder.PathOf("mine"));
+        await Expect(open.Page.Locator("#batch")).ToHaveValueAsync("new");
+        await open.Page.Locator("#batch").FillAsync("mine");
+
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        open.AssertNoErrors();
     }
 
     [Fact]

@@ -249,5 +249,8 @@ export const save = (name, parts, type) => {
   setTimeout(() => URL.revokeObjectURL(href), 10000);
 };
 
+/** @param {number} ms */
+export const delay = ms => new Promise(resolve => setTimeout(resolve, ms));
+
 // 128 random bits. crypto.randomUUID is unavailable outside secure contexts.
 export const newKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), byte => byte.toString(16)).join("-");

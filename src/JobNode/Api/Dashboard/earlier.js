@@ -12,8 +12,12 @@ import { isInFolder } from "./run.js";
  */
 
 const maxBatches = 10; // per source
+const maxFolders = 10; // that the cluster is asked about, one by one
 const maxMatches = 100; // a search for "photos/" also finds "old photos/"
 const replaces = "In its batch, a folder replaces an earlier one with the same name and settings.";
+
+/** The names of the folders and loose files. @param {import("./run.js").Item[]} files */
+export const rootsOf = files => [...new Set(files.map(file => file.path.split("/")[0]))];
 
 /**
  * The source of these files, and then that of each folder among them, which may be sent alone or with others next time. Loose
@@ -21,8 +25,7 @@ const replaces = "In its batch, a folder replaces an earlier one with the same n
  * @param {import("./run.js").Item[]} files
  */
 export const sourcesOf = files => {
-  const inFolders = files.filter(isInFolder);
-  const roots = [...new Set((inFolders.length > 0 ? inFolders : files).map(file => file.path.split("/")[0]))];
+  const inFolders = files.filter(isInFolder), roots = rootsOf(inFolders.length > 0 ? inFolders : files);
   return [sourceOf(roots), ...inFolders.length > 0 && roots.length > 1 ? roots.map(root => sourceOf([root])) : []];
 };
 
@@ -46,14 +49,20 @@ const runsOf = source => {
 export const findRun = (sources, batch) => sources.flatMap(runsOf).find(run => batch === undefined || run.fields.batch === batch);
 
 /**
- * The run that sent the caller's last job from this folder to a batch. A cancelled job's count may have been mistyped.
- * @param {string} folder @param {string} batch @returns {Promise<EarlierRun | undefined>}
+ * The run that sent the caller's last job to a batch, from the first of these folders that has one there. A cancelled job's
+ * count may have been mistyped.
+ * @param {string[]} folders @param {string} batch @param {() => boolean} isWanted false aborts
+ * @returns {Promise<EarlierRun | undefined>}
  */
-export const readRun = async (folder, batch) => {
-  const search = escapePath(`${folder}/`);
-  const { jobs } = await readJobs({ batch, client: caller.name, search, sort: "-time" }, maxMatches, () => true);
-  const job = jobs.find(({ name, state }) => name?.startsWith(search) && state !== "cancelled");
-  return job && { source: "", fields: fieldsOf(job), isComplete: true };
+export const readRun = async (folders, batch, isWanted) => {
+  for (const folder of folders.slice(0, maxFolders)) {
+    if (!isWanted()) break;
+    const search = escapePath(`${folder}/`);
+    const { jobs } = await readJobs({ batch, client: caller.name, search, sort: "-time" }, maxMatches, isWanted);
+    const job = jobs.find(({ name, state }) => name?.startsWith(search) && state !== "cancelled");
+    if (job) return { source: "", fields: fieldsOf(job), isComplete: true };
+  }
+  return undefined;
 };
 
 /** A job's settings, as in a request. @param {import("./common.js").Job} job @returns {Record<string, string>} */
@@ -104,9 +113,8 @@ export const compareWithEarlier = (sources, fields, hasFolder, listed) => {
   if (difference) return { text: difference, tone: "wait" };
   if (!earlier) return hasFolder && fields.batch !== "" ? { text: replaces } : {};
   if (earlier === listed) return { text: `These are the settings that this folder has in the batch. ${replaces}` };
-  if (!earlier.isComplete) return { text: "These are the settings of the interrupted run, so only the missing files get jobs." };
   const replacement = earlier.source === sources[0] ? replaces : "That run had other folders, so its jobs stay in the list.";
-  const text = "With these settings of the earlier run, unchanged files keep their jobs, unless those were cancelled or have "
-    + "expired.";
-  return { text: fields.batch ? `${text} ${replacement}` : text };
+  const text = `With these settings of the ${earlier.isComplete ? "earlier" : "interrupted"} run, unchanged files keep their jobs`
+    + ", unless those were cancelled or have expired.";
+  return { text: fields.batch && earlier.isComplete ? `${text} ${replacement}` : text };
 };

@@ -1,7 +1,7 @@
 // A run: one attempt to give every chosen file a job. The node derives each job's key from the file's path and content, so
 // retries and repeated runs create only the jobs that are missing. In a batch, folders supersede their earlier runs.
 import { ApiError, headers, request } from "./api.js";
-import { newKey } from "./common.js";
+import { delay, newKey } from "./common.js";
 import { hashTitleOf } from "./functions.js";
 import { escapePath, shorten } from "./names.js";
 
@@ -49,9 +49,6 @@ export const sizeOf = item => item.body?.size ?? 0;
 
 /** Only such files supersede: without absolute paths, a loose file's name says too little. @param {Item} item */
 export const isInFolder = item => !item.key && item.path.includes("/");
-
-/** @param {number} ms */
-const delay = ms => new Promise(resolve => setTimeout(resolve, ms));
 
 /** Whether only the request's files are at fault: too large, too long a path, or changed since. @param {ApiError} error */
 const isRefusal = error => [413, 414, 422].includes(error.status);

@@ -1,8 +1,8 @@
 // The form for new jobs. The node reads the iteration count, so that one rule applies everywhere, and estimates the time.
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
-import { byId, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
-import { compareWithEarlier, fieldsOf, findRun, readRun, sourcesOf } from "./earlier.js";
+import { byId, delay, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
+import { compareWithEarlier, fieldsOf, findRun, readRun, rootsOf, sourcesOf } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -44,8 +44,8 @@ let answer = null;
 /** Of the chosen files, if an earlier run may have sent them. @type {string[]} */
 let sources = [];
 /**
- * What the cluster has said about the chosen folder in the named batch. It is asked only if this browser knows no such run.
- * @type {{ run?: import("./earlier.js").EarlierRun, error?: string, pending?: Promise<void> }}
+ * What the cluster has said about the chosen folders in the named batch. It is asked only if this browser knows no such run.
+ * @type {{ run?: import("./earlier.js").EarlierRun, error?: string, pending?: Promise<void>, isAwaited?: boolean }}
  */
 let lookup = {};
 let draft = ""; // the text that the sample has taken the place of
@@ -60,7 +60,7 @@ form.addEventListener("input", ({ target }) => {
     prefill(earlier.fields);
     estimate();
   }
-  if (target === batch) lookUpRun();
+  if (target === batch) lookUpRun(typingDelayMs);
   showEarlierRun();
 });
 
@@ -70,24 +70,30 @@ const readFields = () => ({
   batch: batch.value.trim().normalize(), ...proof.checked && { proof: "true" },
 });
 
+/** @returns {{ text?: string, tone?: string }} */
+const describeEarlierRun = () => {
+  if (sources.length === 0 || replace.checked) return {};
+  if (lookup.isAwaited && lookup.pending) return { text: "Looking for an earlier run …" };
+  if (lookup.error) return { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" };
+  return compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup.run);
+};
+
 const showEarlierRun = () => {
-  const isCompared = sources.length > 0 && !replace.checked;
-  const note = lookup.error ? { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" }
-    : compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup.run);
-  const { text = "", tone = "" } = isCompared ? note : {};
+  const { text = "", tone = "" } = describeEarlierRun();
   setText(byId("earlier-run"), text);
   byId("earlier-run").className = tone;
 };
 
-const lookUpRun = () => {
-  const file = chosen.find(isInFolder), name = readFields().batch;
+const lookUpRun = (delayMs = 0) => {
+  const folders = rootsOf(chosen.filter(isInFolder)), name = readFields().batch;
   /** @type {typeof lookup} */
   const current = {};
   lookup = current;
-  if (!file || !name || sources.length === 0 || findRun(sources, name)) return;
+  if (folders.length === 0 || !name || sources.length === 0 || findRun(sources, name)) return;
   current.pending = (async () => {
     try {
-      current.run = await readRun(file.path.split("/")[0], name);
+      await delay(delayMs);
+      current.run = await readRun(folders, name, () => lookup === current);
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       current.error = error.message;
@@ -99,6 +105,16 @@ const lookUpRun = () => {
     if (document.activeElement === iterations && !edited.has(iterations)) iterations.select();
     estimate();
   })();
+};
+
+/** @returns {Promise<boolean>} false if the form has changed meanwhile */
+const awaitLookup = async () => {
+  const readInputs = () => [iterations.value, hash.value, priority.value, proof.checked, replace.checked].join();
+  const awaited = lookup, before = readInputs();
+  awaited.isAwaited = true;
+  showEarlierRun();
+  await awaited.pending;
+  return lookup === awaited && readInputs() === before;
 };
 
 /** @param {Estimate} estimate @param {number} jobs */
@@ -208,10 +224,10 @@ onChosen((items, name, askedBatch) => {
   const target = edited.has(batch) || resumed === undefined ? readFields().batch : resumed;
   if (last) prefill({ ...(findRun(sources, target) ?? last).fields, batch: target });
   lookUpRun();
-  const roots = new Set(chosen.map(file => file.path.split("/")[0]));
+  const roots = rootsOf(chosen);
   const hasText = textInput.value !== "" && textInput.value !== sampleText;
   const hint = hasText ? " Your text is not sent now: it stays in the form for the next job." : "";
-  open(`${roots.size === 1 ? `${[...roots][0]}: ` : ""}${plural(chosen.length, "file")}, ${bytes(totalOf(chosen))}.${hint}`);
+  open(`${roots.length === 1 ? `${roots[0]}: ` : ""}${plural(chosen.length, "file")}, ${bytes(totalOf(chosen))}.${hint}`);
 });
 
 /** @param {Job} job */
@@ -248,12 +264,11 @@ form.onsubmit = async event => {
     setText(byId("send-error"), "Name the batch whose list these jobs should replace.");
     return batch.focus();
   }
-  if (lookup.pending && !replace.checked) {
-    const asked = lookup;
-    await asked.pending;
-    if (asked.run || lookup !== asked) return; // the user has not seen these settings, or has changed the form since
-  }
+  // The lookup may yet change the settings, or bring a warning. The user must see either before anything is sent.
+  const isEarly = lookup.pending !== undefined && !replace.checked;
+  if (isEarly && !await awaitLookup()) return;
   if (!await estimate()) return iterations.focus();
+  if (isEarly && (lookup.error || lookup.run) && describeEarlierRun().tone) return;
 
   // Other clients see a job's name, and the cluster stores it. Typed text may be the secret seed of a chain.
   const name = text === sampleText ? sampleName : textName + formatTime(Date.now());
