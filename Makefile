@@ -63,8 +63,7 @@ stress: ## repeat the tests beside busy loops, and count the failures of each (R
 test-tools:
 	@! command -v node >/dev/null || bash scripts/require-node.sh
 ifeq ($(SYSTEM),Linux)
-	@command -v chromium >/dev/null || bash scripts/install-tools.sh --optional chromium-headless-shell
-	@bash scripts/install-tools.sh --optional age busybox curl dash gcc git ip=iproute2 jq openssl \
+	@bash scripts/install-tools.sh --optional age busybox chromium-headless-shell curl dash gcc git ip=iproute2 jq openssl \
 		promtool=prometheus python3 readelf=binutils script=bsdutils strace systemctl=systemd zsh \
 		/usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
 endif
