@@ -38,7 +38,7 @@ internal static partial class Dashboard
     {
         var modules = new StringBuilder("\n");
         AddModule("page", [], modules);
-        string script = LineBreakRegex().Replace($"{modules}", "");
+        string script = ScriptSpaceRegex().Replace($"{modules}", "${operator}");
         string style = StyleSpaceRegex().Replace(LayoutRegex().Replace(ReadResource("page.css"), ""), "");
         string functions = string.Concat(HashFunction.All.Select(function =>
             $"<option value={function.Name}{(function == HashSetting.Default ? " selected" : "")}>{function.Title}</option>"));
@@ -90,9 +90,12 @@ internal static partial class Dashboard
         InputParser.RegexTimeoutMs)]
     private static partial Regex LayoutRegex();
 
-    /// <summary>The line breaks that JavaScript can do without, as long as each statement ends in a semicolon.</summary>
-    [GeneratedRegex(@"(?<=[;,{}])\n+", RegexOptions.None, InputParser.RegexTimeoutMs)]
-    private static partial Regex LineBreakRegex();
+    /// <summary>
+    /// Line breaks, and the spaces around some operators. So each statement must end in a semicolon, and no string may have such
+    /// an operator between spaces.
+    /// </summary>
+    [GeneratedRegex(@"(?<=[;,{}])\n+| (?<operator>=>?|[=!]==) ", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
+    private static partial Regex ScriptSpaceRegex();
 
     /// <summary>The white space and comments around CSS punctuation. So no string may have a brace or a semicolon.</summary>
     [GeneratedRegex(@"(?<=[;{}])(\s|/\*[^*]*\*/)+| (?=[{}])|(?<=\w:) ", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
