@@ -90,6 +90,9 @@ internal sealed class UploadDirectory : IDisposable
 /// <summary>A page under test. Records script errors, console errors, and requests to any origin but its node.</summary>
 internal sealed class OpenPage : IAsyncDisposable
 {
+    /// <summary>The pages of all tests share one clipboard.</summary>
+    private static readonly SemaphoreSlim s_clipboard = new(1);
+
     private readonly ConcurrentQueue<string> _errors = new();
     private readonly ConcurrentQueue<string> _requests = new();
 
@@ -154,6 +157,16 @@ internal sealed class OpenPage : IAsyncDisposable
         await tab.Page.GotoAsync(Page.Url);
         return tab;
     }
+
+    /// <summary>Pastes text into the field that has the focus.</summary>
+    public Task PasteAsync(string text) => UseClipboardAsync(text, () => Page.Keyboard.PressAsync("ControlOrMeta+V"));
+
+    /// <summary>Clicks a copy button and returns what it has copied.</summary>
+    public Task<string> CopyAsync(string button) => UseClipboardAsync("", async () =>
+    {
+        await Button(button).ClickAsync();
+        await Assertions.Expect(Page.Locator("button", new() { HasText = "Copied" })).ToBeVisibleAsync();
+    });
 
     /// <summary>Holds the next request whose URL has this part. The inner task ends when the page has made it.</summary>
     public async Task<Task<IRoute>> HoldNextAsync(string part)
@@ -238,5 +251,21 @@ internal sealed class OpenPage : IAsyncDisposable
         // A failed expectation does not say why the page is stuck. Only a failed test shows its output.
         TestContext.Current.TestOutputHelper?.WriteLine(string.Join('\n', [.. _errors, .. _requests.TakeLast(20)]));
         await Page.Context.CloseAsync();
+    }
+
+    /// <returns>What the clipboard holds afterwards.</returns>
+    private async Task<string> UseClipboardAsync(string text, Func<Task> use)
+    {
+        await s_clipboard.WaitAsync(TestContext.Current.CancellationToken);
+        try
+        {
+            await Page.EvaluateAsync("text => navigator.clipboard.writeText(text)", text);
+            await use();
+            return await Page.EvaluateAsync<string>("() => navigator.clipboard.readText()");
+        }
+        finally
+        {
+            s_clipboard.Release();
+        }
     }
 }

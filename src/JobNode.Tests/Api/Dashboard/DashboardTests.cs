@@ -33,9 +33,7 @@ public sealed class DashboardTests
         Assert.Equal(Convert.ToHexStringLower(SHA512.HashData("the content of dropped.bin"u8)), Assert.Single(node.Digests));
 
         node.Change(node.Jobs[0].Id, "completed", Digest);
-        await open.Button("Copy result: dropped.bin").ClickAsync();
-        await Expect(open.Work("dropped.bin")).ToContainTextAsync("Copied");
-        Assert.Equal(Digest, await open.Page.EvaluateAsync<string>("() => navigator.clipboard.readText()"));
+        Assert.Equal(Digest, await open.CopyAsync("Copy result: dropped.bin"));
 
         // Downloading leaves results in the queue. Pulling removes them, so closing without saving warns first.
         await open.Link("Cluster").ClickAsync();
@@ -66,8 +64,7 @@ public sealed class DashboardTests
         await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "film.mp4" }).ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("film.mp4");
-        await open.Button("Copy link").ClickAsync();
-        string link = await open.Page.EvaluateAsync<string>("() => navigator.clipboard.readText()");
+        string link = await open.CopyAsync("Copy link");
         Assert.Equal($"{node.Url}/#job/{node.Jobs[0].Id}", link);
 
         await open.Page.ReloadAsync();
@@ -370,8 +367,7 @@ public sealed class DashboardTests
         foreach (string text in ofCli.Concat([$"# tokens\n\n* pull\n{Token} admin\n", $"“{Token}”", $"\u200B`{Token}`\u00A0"]))
         {
             await open.Field("Invitation or token").FillAsync("");
-            await open.Page.EvaluateAsync("text => navigator.clipboard.writeText(text)", text);
-            await open.Page.Keyboard.PressAsync("Control+V");
+            await open.PasteAsync(text);
             IRequest sent = await open.Page.RunAndWaitForRequestAsync(
                 () => open.Page.Keyboard.PressAsync("Enter"), request => request.Headers.ContainsKey("authorization"));
             Assert.Equal($"Bearer {Token}", sent.Headers["authorization"]);
