@@ -166,19 +166,18 @@ public sealed class DashboardInvitationTests
     }
 
     [Fact]
-    public async Task A_sign_out_also_signs_out_the_tabs_that_have_their_own_copy_of_the_token_but_not_another_user()
+    public async Task A_sign_out_also_signs_out_the_tabs_that_have_their_own_copy_of_the_token_but_not_another_token()
     {
         await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
         string ana = await cluster.SucceedAsync("tokens add ana --scopes enqueue,pull,own");
         await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/");
         OpenPage same = await open.DuplicateAsync();
         OpenPage other = await open.DuplicateAsync();
-        (OpenPage, string, string)[] tabs =
-            [(open, ana, "ana"), (same, ana, "ana"), (other, await cluster.SucceedAsync("tokens add bob --scopes pull"), "bob")];
-        foreach ((OpenPage tab, string token, string name) in tabs)
+        string invitation = await cluster.SucceedAsync("invite client ana --scopes enqueue,pull,own");
+        foreach ((OpenPage tab, string text) in ((OpenPage, string)[])[(open, ana), (same, ana), (other, invitation)])
         {
-            await PasteAsync(tab, token);
-            await Expect(tab.Page.Locator("#caller")).ToHaveTextAsync(name);
+            await PasteAsync(tab, text);
+            await Expect(tab.Page.Locator("#caller")).ToHaveTextAsync("ana");
         }
 
         await open.Button("Sign out").ClickAsync();
@@ -186,7 +185,7 @@ public sealed class DashboardInvitationTests
         await Expect(same.Dialog).ToContainTextAsync("Paste the invitation");
         await Expect(same.Page.Locator("#caller")).ToBeEmptyAsync();
         await other.Page.ReloadAsync();
-        await Expect(other.Page.Locator("#caller")).ToHaveTextAsync("bob");
+        await Expect(other.Page.Locator("#caller")).ToHaveTextAsync("ana");
     }
 
     [Fact]
@@ -244,8 +243,7 @@ public sealed class DashboardInvitationTests
     private static async Task PasteAsync(OpenPage open, string text)
     {
         await open.Field("Invitation or token").FillAsync("");
-        await open.Page.EvaluateAsync("text => navigator.clipboard.writeText(text)", text);
-        await open.Page.Keyboard.PressAsync("ControlOrMeta+V");
+        await open.PasteAsync(text);
         await open.Page.Keyboard.PressAsync("Enter");
     }
 }

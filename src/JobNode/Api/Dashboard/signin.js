@@ -22,10 +22,10 @@ export const startOver = () => {
   location.reload();
 };
 
-/** Carries the name of whoever has signed out. Unless the user stays signed in, each tab has its own copy of the token. */
+/** Carries the token of a sign-out. Unless the user stays signed in, each tab has its own copy of the token. */
 const signOuts = new BroadcastChannel("jobnode-sign-out");
-signOuts.onmessage = ({ data: name }) => {
-  if (!caller.token || name !== caller.name) return;
+signOuts.onmessage = ({ data: token }) => {
+  if (!token || token !== caller.token) return;
   forgetToken();
   startOver();
 };
@@ -42,8 +42,8 @@ const signOut = async () => {
       alert(`${error.message} This browser forgets your token, but it may stay valid until an operator removes it.`);
     }
   }
+  signOuts.postMessage(readToken());
   forgetToken();
-  signOuts.postMessage(caller.name);
   isSigningOut = false;
   startOver();
 };
