@@ -190,7 +190,7 @@ public sealed class DashboardFormTests
         await open.Page.Locator("#batch").FillAsync("mine");
 
         await Expect(open.Field("Iterations")).ToHaveValueAsync("9007199254740993");
-        await Expect(note).ToContainTextAsync("These are the settings that this folder has in the batch.");
+        await Expect(note).ToContainTextAsync("these settings in the batch. They will stay if they were sent by the jobnode");
         await open.Page.Locator("#priority").FillAsync("1");
         await Expect(note).ToContainTextAsync("had other settings (iterations 9007199254740993, SHA-512, priority 0, no proof)");
         await open.Page.Locator("#priority").FillAsync("0");
@@ -244,6 +244,7 @@ public sealed class DashboardFormTests
 
         if (isHeldBack)
         {
+            await Expect(open.Page.Locator("#send-error")).ToContainTextAsync("Not sent yet.");
             await Expect(open.Page.Locator("#estimate")).ToContainTextAsync($"of {iterations} iterations");
             await open.Button("Send").ClickAsync();
         }
@@ -260,6 +261,7 @@ public sealed class DashboardFormTests
         await cluster.StartIdleAsync();
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         ILocator note = open.Page.Locator("#earlier-run");
+        await open.Page.RouteAsync(url => url.Contains("search=f"), route => route.AbortAsync());
         Task<IRoute> search = await open.HoldNextAsync("search=f");
         await open.DropAsync(folder.PathOf("f"));
 
@@ -268,10 +270,85 @@ public sealed class DashboardFormTests
         await (await search).AbortAsync();
 
         await Expect(note).ToHaveTextAsync("The batch may have an earlier run with other settings. The node is unreachable.");
+        await Expect(open.Page.Locator("#send-error")).ToContainTextAsync("Not sent yet.");
         await open.Field("Iterations").FillAsync("5");
         await open.Button("Send").ClickAsync();
         await Expect(open.Page.Locator("#announcer")).ToContainTextAsync("1 file sent.");
         Assert.Equal(5ul, Assert.Single(await ListAsync(cluster)).Iterations);
+    }
+
+    [Fact]
+    public async Task The_form_asks_for_the_earlier_run_until_the_cluster_answers()
+    {
+        using var folder = new UploadDirectory("mine/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await SendToBatchAsync(cluster, folder, "mine", "7");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await open.Page.RouteAsync(url => url.Contains("search=mine"), route => route.AbortAsync(), new() { Times = 1 });
+
+        await open.DropAsync(folder.PathOf("mine"));
+
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        await Expect(open.Page.Locator("#earlier-run")).ToContainTextAsync("This folder has jobs with these settings");
+    }
+
+    [Fact]
+    public async Task A_later_run_from_another_browser_overrules_the_remembered_settings_but_a_changed_priority_does_not()
+    {
+        using var folder = new UploadDirectory("mine/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await open.DropAsync(folder.PathOf("mine"));
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
+        await cluster.RequestAsync(HttpMethod.Post, 0, "/jobs/priority?batch=mine&priority=5", ApiJson.Default.ChangedJobs);
+        Assert.Equal(5, Assert.Single(await ListAsync(cluster)).Priority);
+
+        await open.DropAsync(folder.PathOf("mine"));
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 0 new jobs.");
+
+        await using (OpenPage other = await Browser.OpenAsync($"{cluster.Api(0, "/")}"))
+        {
+            await other.DropAsync(folder.PathOf("mine"));
+            await other.Field("Iterations").FillAsync("7");
+            await other.Page.Locator("#replace").CheckAsync();
+            await other.Button("Send").ClickAsync();
+            await Expect(other.Runs).ToContainTextAsync("1 job is superseded");
+        }
+
+        await open.DropAsync(folder.PathOf("mine"));
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task After_a_sign_in_the_form_says_that_the_jobs_sent_without_a_token_will_stay()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Caller = ("127.0.0.1", ["enqueue", "pull"]);
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        await Expect(open.Page.Locator("body.anonymous")).ToBeAttachedAsync();
+        await open.DropAsync(folder.PathOf("f"));
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
+
+        // The fake node accepts either a token or none, but this one must accept both.
+        string status = await open.Page.EvaluateAsync<string>("async () => (await fetch('status')).text()");
+        node.Caller = ("ana", ["enqueue", "cancel", "pull"]);
+        node.Jobs.Clear();
+        await open.Page.RouteAsync("**/status", route => route.FulfillAsync(new() { Body = status }));
+        await open.Page.Locator("#sign-in").ClickAsync();
+        await open.Field("Invitation or token").FillAsync("the-token-of-ana");
+        await open.Page.Keyboard.PressAsync("Enter");
+        await Expect(open.Page.Locator("#caller")).ToHaveTextAsync("ana");
+        await open.DropAsync(folder.PathOf("f"));
+
+        await Expect(open.Page.Locator("#earlier-run"))
+            .ToHaveTextAsync("The earlier run was sent without a token, so both sets of jobs will stay.");
     }
 
     [Fact]

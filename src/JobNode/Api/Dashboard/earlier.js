@@ -1,13 +1,16 @@
-// The settings of a folder's earlier runs. With any others, its files would all get a second job. localStorage has those of this
-// browser at this node's address. Of other runs, the cluster has only the jobs.
+// The settings of a folder's earlier runs. With any others, its files would all get a second job. localStorage has the runs of
+// this browser at this node's address. Of others, the cluster has only the jobs, which tell neither their source nor the priority
+// that they were sent with.
 import { caller } from "./api.js";
 import { hashTitleOf } from "./functions.js";
 import { escapePath, sourceOf } from "./names.js";
 import { readJobs } from "./paging.js";
 import { isInFolder } from "./run.js";
+import { readAnonymousName } from "./token.js";
 
 /**
- * @typedef {{ source: string, fields: Record<string, string>, isComplete: boolean, replaces?: boolean }} EarlierRun
+ * @typedef {Record<string, string>} Fields as in a request
+ * @typedef {{ source: string, fields: Fields, isComplete: boolean, replaces?: boolean }} EarlierRun
  * Only an interrupted run has `replaces`. The source is empty if the run is known only from its jobs.
  */
 
@@ -15,6 +18,7 @@ const maxBatches = 10; // per source
 const maxFolders = 10; // that the cluster is asked about, one by one
 const maxMatches = 100; // a search for "photos/" also finds "old photos/"
 const replaces = "In its batch, a folder replaces an earlier one with the same name and settings.";
+const replaceAdvice = "To list only the new jobs, tick “Replace all that I have”";
 
 /** The names of the folders and loose files. @param {import("./run.js").Item[]} files */
 export const rootsOf = files => [...new Set(files.map(file => file.path.split("/")[0]))];
@@ -30,7 +34,7 @@ export const sourcesOf = files => {
 };
 
 /** Whoever signs in next has other jobs, and must not see these batches. @param {string} source */
-const keyOf = source => `jobnode-runs ${JSON.stringify([caller.token ? caller.name : "", source])}`;
+const keyOf = (source, user = caller.token ? caller.name : "") => `jobnode-runs ${JSON.stringify([user, source])}`;
 
 /** Where 0.34 kept the settings of an interrupted run. @param {string} source */
 const oldKeyOf = source => `jobnode-run ${source}`;
@@ -65,7 +69,10 @@ export const readRun = async (folders, batch, isWanted) => {
   return undefined;
 };
 
-/** A job's settings, as in a request. @param {import("./common.js").Job} job @returns {Record<string, string>} */
+/** Whether two runs agree in the settings that a job keeps for life. @param {Fields} one @param {Fields} other */
+export const isSameWork = (one, other) => ["iterations", "hash", "proof"].every(name => one[name] === other[name]);
+
+/** A job's settings. @param {import("./common.js").Job} job @returns {Fields} */
 export const fieldsOf = ({ iterations, hash, priority, batch, proof }) =>
   ({ iterations: String(iterations), hash, priority: String(priority), batch: batch ?? "", ...proof && { proof: "true" } });
 
@@ -77,13 +84,13 @@ export const rememberRun = (source, batch, run) => {
   else localStorage.removeItem(keyOf(source));
 };
 
-/** @param {Record<string, string>} fields */
+/** @param {Fields} fields */
 const describeSettings = ({ iterations, hash, priority, proof }) =>
   `iterations ${iterations}, ${hashTitleOf({ hash })}, priority ${priority}, ${proof ? "with" : "no"} proof`;
 
 /**
  * Says why a run would not take the place of the earlier one, if it would not.
- * @param {EarlierRun | undefined} earlier @param {string} source @param {Record<string, string>} fields
+ * @param {EarlierRun | undefined} earlier @param {string} source @param {Fields} fields
  */
 const findDifference = (earlier, source, fields) => {
   if (!earlier) return "";
@@ -95,24 +102,30 @@ const findDifference = (earlier, source, fields) => {
     return "This will not finish the interrupted run, which had other folders. For that, drop exactly those, all at once.";
   }
   if (earlier.replaces) return "The interrupted run had “Replace all that I have”. Tick it again, or the older jobs will stay.";
-  if (["iterations", "hash", "priority", "proof"].every(name => fields[name] === earlier.fields[name])) return "";
-  const inList = " in the list, unless the earlier one is incomplete. To list only the new one, tick “Replace all that I have”";
+  if (isSameWork(fields, earlier.fields) && fields.priority === earlier.fields.priority) return "";
+  const inList = ` in the list, unless the earlier one is incomplete. ${replaceAdvice}`;
   const text = `The earlier run had other settings (${describeSettings(earlier.fields)}), so both sets of jobs will stay`;
   return `${text}${fields.batch && inList}.`;
 };
 
 /**
  * Says what a run would do to the jobs that its files already have.
- * @param {string[]} sources see sourcesOf @param {Record<string, string>} fields @param {boolean} hasFolder
- * @param {EarlierRun | undefined} listed see readRun
+ * @param {string[]} sources see sourcesOf @param {Fields} fields @param {boolean} hasFolder
+ * @param {EarlierRun | undefined} listed see readRun; it overrules what this browser remembers
  * @returns {{ text?: string, tone?: string }}
  */
 export const compareWithEarlier = (sources, fields, hasFolder, listed) => {
-  const runs = sources.map(source => findRun([source], fields.batch) ?? listed ?? findRun([source]));
+  const runs = listed ? [listed] : sources.map(source => findRun([source], fields.batch) ?? findRun([source]));
   const difference = runs.map(run => findDifference(run, sources[0], fields)).find(Boolean), earlier = runs.find(Boolean);
   if (difference) return { text: difference, tone: "wait" };
+  if (!earlier && readAnonymousName() && sources.some(source => localStorage.getItem(keyOf(source, "")))) {
+    return { text: "The earlier run was sent without a token, so both sets of jobs will stay.", tone: "wait" };
+  }
   if (!earlier) return hasFolder && fields.batch !== "" ? { text: replaces } : {};
-  if (earlier === listed) return { text: `These are the settings that this folder has in the batch. ${replaces}` };
+  if (listed) {
+    const risk = "They will stay if they were sent by the jobnode command, with other folders or with another priority.";
+    return { text: `This folder has jobs with these settings in the batch. ${risk} ${replaceAdvice}.` };
+  }
   const replacement = earlier.source === sources[0] ? replaces : "That run had other folders, so its jobs stay in the list.";
   const text = `With these settings of the ${earlier.isComplete ? "earlier" : "interrupted"} run, unchanged files keep their jobs`
     + ", unless those were cancelled or have expired.";

@@ -2,7 +2,7 @@
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
 import { byId, delay, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
-import { compareWithEarlier, fieldsOf, findRun, readRun, rootsOf, sourcesOf } from "./earlier.js";
+import { compareWithEarlier, fieldsOf, findRun, isSameWork, readRun, rootsOf, sourcesOf } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -19,7 +19,7 @@ import { bytes, totalOf, upload } from "./upload.js";
 
 /** localStorage key, set once this browser has sent a job. The page then opens on "My work". */
 const hasSentKey = "jobnode-sends";
-const estimateTimeoutMs = 5000, typingDelayMs = 300;
+const estimateTimeoutMs = 5000, typingDelayMs = 300, retryDelayMs = 2000;
 const sampleText = "Hello, jobnode", sampleName = `“${sampleText}”`, textName = "Text typed at ";
 const longSeconds = 3600; // work that takes longer gets a warning
 
@@ -44,7 +44,7 @@ let answer = null;
 /** Of the chosen files, if an earlier run may have sent them. @type {string[]} */
 let sources = [];
 /**
- * What the cluster has said about the chosen folders in the named batch. It is asked only if this browser knows no such run.
+ * What the cluster has said about the chosen folders in the named batch. A run that this browser remembers is left out.
  * @type {{ run?: import("./earlier.js").EarlierRun, error?: string, pending?: Promise<void>, isAwaited?: boolean }}
  */
 let lookup = {};
@@ -85,18 +85,21 @@ const showEarlierRun = () => {
 };
 
 const lookUpRun = (delayMs = 0) => {
-  const folders = rootsOf(chosen.filter(isInFolder)), name = readFields().batch;
+  const folders = rootsOf(chosen.filter(isInFolder)), name = readFields().batch, known = findRun(sources, name);
   /** @type {typeof lookup} */
   const current = {};
   lookup = current;
-  if (folders.length === 0 || !name || sources.length === 0 || findRun(sources, name)) return;
-  current.pending = (async () => {
+  // An interrupted run may have no jobs yet.
+  if (folders.length === 0 || !name || sources.length === 0 || known?.isComplete === false) return;
+  const ask = async () => {
     try {
-      await delay(delayMs);
-      current.run = await readRun(folders, name, () => lookup === current);
+      const run = await readRun(folders, name, () => lookup === current);
+      current.run = run && known && isSameWork(run.fields, known.fields) ? undefined : run;
+      current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       current.error = error.message;
+      if (error.isTransient) setTimeout(ask, retryDelayMs);
     }
     current.pending = undefined;
     if (lookup !== current) return;
@@ -104,8 +107,11 @@ const lookUpRun = (delayMs = 0) => {
     prefill(current.run.fields);
     if (document.activeElement === iterations && !edited.has(iterations)) iterations.select();
     estimate();
-  })();
+  };
+  current.pending = delay(delayMs).then(ask);
 };
+
+const holdBack = () => setText(byId("send-error"), "Not sent yet. Check the settings, and press Send again.");
 
 /** @returns {Promise<boolean>} false if the form has changed meanwhile */
 const awaitLookup = async () => {
@@ -266,9 +272,9 @@ form.onsubmit = async event => {
   }
   // The lookup may yet change the settings, or bring a warning. The user must see either before anything is sent.
   const isEarly = lookup.pending !== undefined && !replace.checked;
-  if (isEarly && !await awaitLookup()) return;
+  if (isEarly && !await awaitLookup()) return holdBack();
   if (!await estimate()) return iterations.focus();
-  if (isEarly && (lookup.error || lookup.run) && describeEarlierRun().tone) return;
+  if (isEarly && (lookup.error || lookup.run) && describeEarlierRun().tone) return holdBack();
 
   // Other clients see a job's name, and the cluster stores it. Typed text may be the secret seed of a chain.
   const name = text === sampleText ? sampleName : textName + formatTime(Date.now());
