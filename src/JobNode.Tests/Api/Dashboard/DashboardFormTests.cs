@@ -190,7 +190,7 @@ public sealed class DashboardFormTests
         await open.Page.Locator("#batch").FillAsync("mine");
 
         await Expect(open.Field("Iterations")).ToHaveValueAsync("9007199254740993");
-        await Expect(note).ToContainTextAsync("these settings in the batch. They will stay if they were sent by the jobnode");
+        await Expect(note).ToContainTextAsync("these settings in the batch. If the jobnode command sent them");
         await open.Page.Locator("#priority").FillAsync("1");
         await Expect(note).ToContainTextAsync("had other settings (iterations 9007199254740993, SHA-512, priority 0, no proof)");
         await open.Page.Locator("#priority").FillAsync("0");
@@ -294,7 +294,7 @@ public sealed class DashboardFormTests
     }
 
     [Fact]
-    public async Task A_later_run_from_another_browser_overrules_the_remembered_settings_but_a_changed_priority_does_not()
+    public async Task The_remembered_settings_stand_as_long_as_their_jobs_are_listed_whatever_their_priority_is_now()
     {
         using var folder = new UploadDirectory("mine/1");
         await using var cluster = new ClusterUnderTest(1);
@@ -305,20 +305,23 @@ public sealed class DashboardFormTests
         await Expect(open.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
         await cluster.RequestAsync(HttpMethod.Post, 0, "/jobs/priority?batch=mine&priority=5", ApiJson.Default.ChangedJobs);
         Assert.Equal(5, Assert.Single(await ListAsync(cluster)).Priority);
+        await using OpenPage other = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await other.DropAsync(folder.PathOf("mine"));
+        await other.Field("Iterations").FillAsync("7");
+        await Expect(other.Page.Locator("#earlier-run")).ToContainTextAsync("had other settings");
+        await Expect(other.Page.Locator("#estimate")).ToContainTextAsync("of 7 iterations");
+        await other.Button("Send").ClickAsync();
+        await Expect(other.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
 
         await open.DropAsync(folder.PathOf("mine"));
         await open.Button("Send").ClickAsync();
         await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 0 new jobs.");
+        await Expect(open.Runs).Not.ToContainTextAsync("superseded");
 
-        await using (OpenPage other = await Browser.OpenAsync($"{cluster.Api(0, "/")}"))
-        {
-            await other.DropAsync(folder.PathOf("mine"));
-            await other.Field("Iterations").FillAsync("7");
-            await other.Page.Locator("#replace").CheckAsync();
-            await other.Button("Send").ClickAsync();
-            await Expect(other.Runs).ToContainTextAsync("1 job is superseded");
-        }
-
+        await other.DropAsync(folder.PathOf("mine"));
+        await other.Page.Locator("#replace").CheckAsync();
+        await other.Button("Send").ClickAsync();
+        await Expect(other.Runs).ToContainTextAsync("1 job is superseded");
         await open.DropAsync(folder.PathOf("mine"));
         await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
         open.AssertNoErrors();

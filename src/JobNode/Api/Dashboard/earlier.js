@@ -18,7 +18,6 @@ const maxBatches = 10; // per source
 const maxFolders = 10; // that the cluster is asked about, one by one
 const maxMatches = 100; // a search for "photos/" also finds "old photos/"
 const replaces = "In its batch, a folder replaces an earlier one with the same name and settings.";
-const replaceAdvice = "To list only the new jobs, tick “Replace all that I have”";
 
 /** The names of the folders and loose files. @param {import("./run.js").Item[]} files */
 export const rootsOf = files => [...new Set(files.map(file => file.path.split("/")[0]))];
@@ -54,23 +53,25 @@ export const findRun = (sources, batch) => sources.flatMap(runsOf).find(run => b
 
 /**
  * The run that sent the caller's last job to a batch, from the first of these folders that has one there. A cancelled job's
- * count may have been mistyped.
- * @param {string[]} folders @param {string} batch @param {() => boolean} isWanted false aborts
+ * count may have been mistyped. There is none as long as the run that this browser remembers has jobs in the list.
+ * @param {string[]} folders @param {string} batch @param {EarlierRun | undefined} known
+ * @param {() => boolean} isWanted false aborts
  * @returns {Promise<EarlierRun | undefined>}
  */
-export const readRun = async (folders, batch, isWanted) => {
+export const readRun = async (folders, batch, known, isWanted) => {
   for (const folder of folders.slice(0, maxFolders)) {
     if (!isWanted()) break;
     const search = escapePath(`${folder}/`);
     const { jobs } = await readJobs({ batch, client: caller.name, search, sort: "-time" }, maxMatches, isWanted);
-    const job = jobs.find(({ name, state }) => name?.startsWith(search) && state !== "cancelled");
-    if (job) return { source: "", fields: fieldsOf(job), isComplete: true };
+    const listed = jobs.filter(({ name, state }) => name?.startsWith(search) && state !== "cancelled").map(fieldsOf);
+    if (known && listed.some(fields => isSameWork(fields, known.fields))) break;
+    if (listed.length > 0) return { source: "", fields: listed[0], isComplete: true };
   }
   return undefined;
 };
 
 /** Whether two runs agree in the settings that a job keeps for life. @param {Fields} one @param {Fields} other */
-export const isSameWork = (one, other) => ["iterations", "hash", "proof"].every(name => one[name] === other[name]);
+const isSameWork = (one, other) => ["iterations", "hash", "proof"].every(name => one[name] === other[name]);
 
 /** A job's settings. @param {import("./common.js").Job} job @returns {Fields} */
 export const fieldsOf = ({ iterations, hash, priority, batch, proof }) =>
@@ -103,7 +104,7 @@ const findDifference = (earlier, source, fields) => {
   }
   if (earlier.replaces) return "The interrupted run had “Replace all that I have”. Tick it again, or the older jobs will stay.";
   if (isSameWork(fields, earlier.fields) && fields.priority === earlier.fields.priority) return "";
-  const inList = ` in the list, unless the earlier one is incomplete. ${replaceAdvice}`;
+  const inList = " in the list, unless the earlier one is incomplete. To list only the new one, tick “Replace all that I have”";
   const text = `The earlier run had other settings (${describeSettings(earlier.fields)}), so both sets of jobs will stay`;
   return `${text}${fields.batch && inList}.`;
 };
@@ -123,8 +124,10 @@ export const compareWithEarlier = (sources, fields, hasFolder, listed) => {
   }
   if (!earlier) return hasFolder && fields.batch !== "" ? { text: replaces } : {};
   if (listed) {
-    const risk = "They will stay if they were sent by the jobnode command, with other folders or with another priority.";
-    return { text: `This folder has jobs with these settings in the batch. ${risk} ${replaceAdvice}.` };
+    return {
+      text: "This folder has jobs with these settings in the batch. If the jobnode command sent them, or their priority has "
+        + "changed, every file gets a second job. If they came with other folders, edited files are listed twice.",
+    };
   }
   const replacement = earlier.source === sources[0] ? replaces : "That run had other folders, so its jobs stay in the list.";
   const text = `With these settings of the ${earlier.isComplete ? "earlier" : "interrupted"} run, unchanged files keep their jobs`

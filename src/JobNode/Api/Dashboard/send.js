@@ -2,7 +2,7 @@
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
 import { byId, delay, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
-import { compareWithEarlier, fieldsOf, findRun, isSameWork, readRun, rootsOf, sourcesOf } from "./earlier.js";
+import { compareWithEarlier, fieldsOf, findRun, readRun, rootsOf, sourcesOf } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -44,7 +44,7 @@ let answer = null;
 /** Of the chosen files, if an earlier run may have sent them. @type {string[]} */
 let sources = [];
 /**
- * What the cluster has said about the chosen folders in the named batch. A run that this browser remembers is left out.
+ * What the cluster has said about the chosen folders in the named batch.
  * @type {{ run?: import("./earlier.js").EarlierRun, error?: string, pending?: Promise<void>, isAwaited?: boolean }}
  */
 let lookup = {};
@@ -93,8 +93,7 @@ const lookUpRun = (delayMs = 0) => {
   if (folders.length === 0 || !name || sources.length === 0 || known?.isComplete === false) return;
   const ask = async () => {
     try {
-      const run = await readRun(folders, name, () => lookup === current);
-      current.run = run && known && isSameWork(run.fields, known.fields) ? undefined : run;
+      current.run = await readRun(folders, name, known, () => lookup === current);
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
