@@ -135,6 +135,7 @@ public sealed class DashboardInvitationTests
         await Expect(open.Button("Stop sending f")).ToBeVisibleAsync();
 
         await open.Button("Sign out").ClickAsync();
+        await Wait.UntilAsync(() => !questions.IsEmpty, "the page has asked");
         await Expect(open.Button("Stop sending f")).ToBeVisibleAsync();
         await cluster.SucceedAsync("tokens remove ana");
 
@@ -163,6 +164,37 @@ public sealed class DashboardInvitationTests
         await Wait.UntilAsync(
             async () => (await cluster.SucceedAsync("batches --json")).Contains("\"stopped\":true"),
             () => "the sender has stopped");
+    }
+
+    [Fact]
+    public async Task A_sign_out_asks_first_while_another_tab_has_pulled_results_that_are_not_saved()
+    {
+        await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
+        using var folder = new UploadDirectory("1");
+        await cluster.SucceedAsync($"enqueue --iterations 1 --wait {folder.PathOf("1")}");
+        await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/#completed");
+        await open.Page.GetByLabel("Stay signed in").CheckAsync();
+        await PasteAsync(open, await cluster.SucceedAsync("tokens add ana --scopes admin"));
+        await open.Button("Download").ClickAsync();
+        await open.Page.GetByText("Pull results from the queue").ClickAsync();
+        await open.Page.GetByLabel("Include other clients' results").CheckAsync();
+        await open.Button("Pull").ClickAsync();
+        await Expect(open.Button("Save as JSON")).ToBeVisibleAsync();
+        OpenPage leaving = await open.DuplicateAsync();
+        var questions = new ConcurrentQueue<string>();
+        leaving.Page.Dialog += async (_, dialog) =>
+        {
+            await dialog.DismissAsync();
+            questions.Enqueue(dialog.Message);
+        };
+
+        await leaving.Button("Sign out").ClickAsync();
+        await Wait.UntilAsync(() => !questions.IsEmpty, "the page has asked");
+        Assert.Contains("\"result\"", await open.DownloadAsync("Save as JSON"));
+        await leaving.Button("Sign out").ClickAsync();
+
+        await Expect(open.Dialog).ToContainTextAsync("Paste the invitation");
+        Assert.EndsWith("Another tab has such work.", Assert.Single(questions));
     }
 
     [Fact]

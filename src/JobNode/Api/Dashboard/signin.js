@@ -1,13 +1,13 @@
 // Signing in and out. A token is stored only once the node has accepted it.
 import { ApiError, caller, exchange, isAnonymous, request } from "./api.js";
-import { buttonsOf, byId, hasUnsavedWork, setMessage, setText, unsavedWork } from "./common.js";
+import { buttonsOf, byId, delay, hasUnsavedWork, setMessage, setText, unsavedWork } from "./common.js";
 import { findMisuse, parseInvitation, redeem, resemblesInvitation } from "./invitation.js";
 import { forgetToken, isFromInvitation, parseToken, readAnonymousName, readToken, storeToken } from "./token.js";
 import { leaveUploads } from "./upload.js";
 
 const dialog = byId("login-dialog", HTMLDialogElement), field = byId("token", HTMLInputElement), close = byId("login-close");
 const submit = byId("login-submit", HTMLButtonElement);
-const logoutTimeoutMs = 5000;
+const logoutTimeoutMs = 5000, answerTimeoutMs = 300;
 const tokenFile = navigator.userAgent.includes("Windows") ? "%APPDATA%\\jobnode\\login\\token" : "~/.config/jobnode/login/token";
 const useToken = "Without a quorum, an invitation cannot sign you in, but a token can. "
   + `If you have used 'jobnode login' before, yours is in ${tokenFile}.`;
@@ -22,16 +22,30 @@ export const startOver = () => {
   location.reload();
 };
 
-/** Carries the token of a sign-out. Unless the user stays signed in, each tab has its own copy of the token. */
-const signOuts = new BroadcastChannel("jobnode-sign-out");
-signOuts.onmessage = ({ data: token }) => {
-  if (!token || token !== caller.token) return;
-  forgetToken();
-  startOver();
+/** A sign-out clears all tabs with its token. Unless the user stays signed in, each has its own copy of that token. */
+const tabs = new BroadcastChannel("jobnode-sign-out");
+let isAnotherTabBusy = false;
+tabs.onmessage = ({ data: { asked, isBusy, signedOut } }) => {
+  if (isBusy) isAnotherTabBusy = true;
+  if (asked === caller.token && hasUnsavedWork()) tabs.postMessage({ isBusy: true });
+  if (signedOut && signedOut === caller.token) {
+    forgetToken();
+    startOver();
+  }
+};
+
+/** Asks the user if this tab or another would lose work. No tab knows how many others there are, so it waits a fixed time. */
+const confirmSignOut = async () => {
+  isAnotherTabBusy = false;
+  tabs.postMessage({ asked: readToken() });
+  await delay(answerTimeoutMs);
+  if (!isAnotherTabBusy && !hasUnsavedWork()) return true;
+  const where = isAnotherTabBusy ? " Another tab has such work." : "";
+  return confirm(`Sign out? That stops sending, and drops the pulled results that are not saved.${where}`);
 };
 
 const signOut = async () => {
-  if (hasUnsavedWork() && !confirm("Sign out? That stops sending, and drops the pulled results that are not saved.")) return;
+  if (!await confirmSignOut()) return;
   isSigningOut = true;
   await leaveUploads();
   try {
@@ -42,7 +56,7 @@ const signOut = async () => {
       alert(`${error.message} This browser forgets your token, but it may stay valid until an operator removes it.`);
     }
   }
-  signOuts.postMessage(readToken());
+  tabs.postMessage({ signedOut: readToken() });
   forgetToken();
   isSigningOut = false;
   startOver();
