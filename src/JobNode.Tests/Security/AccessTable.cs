@@ -28,7 +28,7 @@ internal static class AccessTable
         (["enqueue", "admin"], [], ["compute-only", "voter"], """
             PUT /enqueue, POST /enqueue, POST /jobs, DELETE /jobs/{id}, DELETE /batches/{name}
             POST /jobs/cancel, POST /jobs/pause, POST /jobs/resume, POST /jobs/priority
-            POST /senders, PUT /senders, DELETE /senders, DELETE /secret-jobs
+            POST /senders, PUT /senders, DELETE /senders, DELETE /secret-jobs, GET /dashboard/runs
             """),
         (["pull", "admin"], [], ["compute-only", "voter"], "POST /pullCompleted, POST /ack, POST /nack"),
         (["admin"], [], ["voter"], """

@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization;
 using JobNode.Api.Config;
 using JobNode.Api.Endpoints;
+using JobNode.Api.Sending;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
 
@@ -25,6 +26,7 @@ namespace JobNode.Api;
 [JsonSerializable(typeof(RunView))]
 [JsonSerializable(typeof(CallerView))]
 [JsonSerializable(typeof(WorkEstimate))]
+[JsonSerializable(typeof(List<EarlierRun>))]
 [JsonSerializable(typeof(CancelledJob))]
 [JsonSerializable(typeof(ChangedJobs))]
 [JsonSerializable(typeof(ProblemView))]

@@ -115,6 +115,7 @@ internal static class ApiRegistration
         BulkEnqueueEndpoint.Map(jobs);
         jobs.MapSecretJobs();
         jobs.MapSenders();
+        EarlierRun.Map(jobs);
         RouteGroupBuilder cluster = api.MapGroup("");
         cluster.MapCluster();
         cluster.MapEvents();

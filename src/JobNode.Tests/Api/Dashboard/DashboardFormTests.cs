@@ -1,5 +1,6 @@
 using JobNode.Api;
 using JobNode.Client.Api;
+using JobNode.Tests.Api.Sending;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
@@ -11,6 +12,7 @@ namespace JobNode.Tests.Api.Dashboard;
 [SystemTest(Browser.Program)]
 public sealed class DashboardFormTests
 {
+    private const string Lookup = "dashboard/runs";
     private const string Looking = "Looking for an earlier run …";
 
     [Fact]
@@ -190,12 +192,53 @@ public sealed class DashboardFormTests
         await open.Page.Locator("#batch").FillAsync("mine");
 
         await Expect(open.Field("Iterations")).ToHaveValueAsync("9007199254740993");
-        await Expect(note).ToContainTextAsync("these settings in the batch. If the jobnode command sent them");
+        await Expect(note).ToContainTextAsync("unchanged files keep their jobs");
         await open.Page.Locator("#priority").FillAsync("1");
         await Expect(note).ToContainTextAsync("had other settings (iterations 9007199254740993, SHA-512, priority 0, no proof)");
         await open.Page.Locator("#priority").FillAsync("0");
         await open.Button("Send").ClickAsync();
         await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 1 new job.");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task Another_browser_offers_the_priority_that_the_folder_was_sent_with()
+    {
+        using var folder = new UploadDirectory("mine/edited", "mine/kept");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await SendToBatchAsync(cluster, folder, "mine", "7");
+        await cluster.RequestAsync(HttpMethod.Post, 0, "/jobs/priority?batch=mine&priority=5", ApiJson.Default.ChangedJobs);
+        File.WriteAllText(folder.PathOf("mine/edited"), "edited");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+
+        await open.DropAsync(folder.PathOf("mine"));
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        await open.Button("Send").ClickAsync();
+
+        await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 1 new job.");
+        await Expect(open.Names).ToHaveTextAsync(["mine/edited", "mine/kept"]);
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task A_run_of_another_source_gets_a_warning_even_with_the_settings_that_the_browser_remembers()
+    {
+        using var folder = new UploadDirectory("mine/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await open.DropAsync(folder.PathOf("mine"));
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
+        await EarlierRunTests.SendAsync(cluster, "/data/mine", "mine/1", "iterations=1000", replaces: true);
+
+        await open.DropAsync(folder.PathOf("mine"));
+
+        await Expect(open.Page.Locator("#earlier-run.wait")).ToContainTextAsync("so it stays, and files may be listed twice");
+        await open.Page.Locator("#replace").CheckAsync();
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("1 job is superseded");
         open.AssertNoErrors();
     }
 
@@ -207,7 +250,7 @@ public sealed class DashboardFormTests
         await cluster.StartIdleAsync();
         await SendToBatchAsync(cluster, folder, "mine", "1M");
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
-        Task<IRoute> search = await open.HoldNextAsync("search=mine");
+        Task<IRoute> search = await open.HoldNextAsync(Lookup);
         await open.DropAsync(folder.PathOf("mine"));
         await open.Field("Iterations").FillAsync("5");
         await Expect(open.Page.Locator("#estimate")).ToContainTextAsync("of 5 iterations");
@@ -235,7 +278,7 @@ public sealed class DashboardFormTests
         await cluster.StartIdleAsync();
         await SendToBatchAsync(cluster, folder, "mine", iterations);
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
-        Task<IRoute> search = await open.HoldNextAsync("search=mine");
+        Task<IRoute> search = await open.HoldNextAsync(Lookup);
         await open.DropAsync(folder.PathOf("mine"));
 
         await open.Button("Send").ClickAsync();
@@ -261,8 +304,8 @@ public sealed class DashboardFormTests
         await cluster.StartIdleAsync();
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
         ILocator note = open.Page.Locator("#earlier-run");
-        await open.Page.RouteAsync(url => url.Contains("search=f"), route => route.AbortAsync());
-        Task<IRoute> search = await open.HoldNextAsync("search=f");
+        await open.Page.RouteAsync(url => url.Contains(Lookup), route => route.AbortAsync());
+        Task<IRoute> search = await open.HoldNextAsync(Lookup);
         await open.DropAsync(folder.PathOf("f"));
 
         await open.Button("Send").ClickAsync();
@@ -285,12 +328,12 @@ public sealed class DashboardFormTests
         await cluster.StartIdleAsync();
         await SendToBatchAsync(cluster, folder, "mine", "7");
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
-        await open.Page.RouteAsync(url => url.Contains("search=mine"), route => route.AbortAsync(), new() { Times = 1 });
+        await open.Page.RouteAsync(url => url.Contains(Lookup), route => route.AbortAsync(), new() { Times = 1 });
 
         await open.DropAsync(folder.PathOf("mine"));
 
         await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
-        await Expect(open.Page.Locator("#earlier-run")).ToContainTextAsync("This folder has jobs with these settings");
+        await Expect(open.Page.Locator("#earlier-run")).ToContainTextAsync("With these settings of the earlier run");
     }
 
     [Fact]

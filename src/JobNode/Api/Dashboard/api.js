@@ -66,7 +66,7 @@ export const exchange = async (method, path, extra, timeoutMs = 60000) => {
 };
 
 /** Only a leader answers these reads. Without one, the node holds each for ten seconds. */
-const leaderPaths = /^(batches|clients|jobs|results)\b/;
+const leaderPaths = /^(batches|clients|dashboard\/runs|jobs|results)\b/;
 
 let isStopped = false;
 

@@ -1,22 +1,19 @@
 // The settings of a folder's earlier runs. With any others, its files would all get a second job. localStorage has the runs of
-// this browser at this node's address. Of others, the cluster has only the jobs, which tell neither their source nor the priority
-// that they were sent with.
-import { caller } from "./api.js";
+// this browser at this node's address, even those that have no jobs yet. The cluster knows the runs that a batch lists.
+import { caller, request } from "./api.js";
 import { hashTitleOf } from "./functions.js";
 import { escapePath, sourceOf } from "./names.js";
-import { readJobs } from "./paging.js";
 import { isInFolder } from "./run.js";
 import { readAnonymousName } from "./token.js";
 
 /**
  * @typedef {Record<string, string>} Fields as in a request
  * @typedef {{ source: string, fields: Fields, isComplete: boolean, replaces?: boolean }} EarlierRun
- * Only an interrupted run has `replaces`. The source is empty if the run is known only from its jobs.
+ * Only an interrupted run has `replaces`. The source is empty if the cluster says only that it is another one.
  */
 
 const maxBatches = 10; // per source
-const maxFolders = 10; // that the cluster is asked about, one by one
-const maxMatches = 100; // a search for "photos/" also finds "old photos/"
+const maxFolders = 10; // that the cluster is asked about, in a URL
 const replaces = "In its batch, a folder replaces an earlier one with the same name and settings.";
 
 /** The names of the folders and loose files. @param {import("./run.js").Item[]} files */
@@ -52,26 +49,24 @@ const runsOf = source => {
 export const findRun = (sources, batch) => sources.flatMap(runsOf).find(run => batch === undefined || run.fields.batch === batch);
 
 /**
- * The run that sent the caller's last job to a batch, from the first of these folders that has one there. A cancelled job's
- * count may have been mistyped. There is none as long as the run that this browser remembers has jobs in the list.
- * @param {string[]} folders @param {string} batch @param {EarlierRun | undefined} known
- * @param {() => boolean} isWanted false aborts
+ * The caller's last run of this source in a batch, or else of another source with one of these folders. There is none as long as
+ * the batch lists the run that this browser remembers.
+ * @param {string} source @param {string[]} folders @param {string} batch @param {EarlierRun | undefined} known
  * @returns {Promise<EarlierRun | undefined>}
  */
-export const readRun = async (folders, batch, known, isWanted) => {
-  for (const folder of folders.slice(0, maxFolders)) {
-    if (!isWanted()) break;
-    const search = escapePath(`${folder}/`);
-    const { jobs } = await readJobs({ batch, client: caller.name, search, sort: "-time" }, maxMatches, isWanted);
-    const listed = jobs.filter(({ name, state }) => name?.startsWith(search) && state !== "cancelled").map(fieldsOf);
-    if (known && listed.some(fields => isSameWork(fields, known.fields))) break;
-    if (listed.length > 0) return { source: "", fields: listed[0], isComplete: true };
-  }
-  return undefined;
+export const readRun = async (source, folders, batch, known) => {
+  const query = new URLSearchParams({ batch, source, folders: folders.slice(0, maxFolders).map(escapePath).join("/") });
+  /** @type {(import("./common.js").Job & { isSameSource: boolean })[]} only the settings; see EarlierRun.cs */
+  const listed = JSON.parse(await request("GET", `dashboard/runs?${query}`));
+  const isKnown = known
+    && listed.some(run => run.isSameSource === (known.source === source) && isSame(fieldsOf(run), known.fields));
+  const [run] = listed;
+  if (isKnown || !run) return undefined;
+  return { source: run.isSameSource ? source : "", fields: fieldsOf({ ...run, batch }), isComplete: true };
 };
 
-/** Whether two runs agree in the settings that a job keeps for life. @param {Fields} one @param {Fields} other */
-const isSameWork = (one, other) => ["iterations", "hash", "proof"].every(name => one[name] === other[name]);
+/** @param {Fields} one @param {Fields} other */
+const isSame = (one, other) => ["iterations", "hash", "priority", "proof"].every(name => one[name] === other[name]);
 
 /** A job's settings. @param {import("./common.js").Job} job @returns {Fields} */
 export const fieldsOf = ({ iterations, hash, priority, batch, proof }) =>
@@ -103,8 +98,12 @@ const findDifference = (earlier, source, fields) => {
     return "This will not finish the interrupted run, which had other folders. For that, drop exactly those, all at once.";
   }
   if (earlier.replaces) return "The interrupted run had “Replace all that I have”. Tick it again, or the older jobs will stay.";
-  if (isSameWork(fields, earlier.fields) && fields.priority === earlier.fields.priority) return "";
-  const inList = " in the list, unless the earlier one is incomplete. To list only the new one, tick “Replace all that I have”";
+  const advice = "To list only the new one, tick “Replace all that I have”";
+  if (isSame(fields, earlier.fields)) {
+    return earlier.source ? ""
+      : `The earlier run came from a program or had other folders, so it stays, and files may be listed twice. ${advice}.`;
+  }
+  const inList = ` in the list${earlier.source && ", unless the earlier one is incomplete"}. ${advice}`;
   const text = `The earlier run had other settings (${describeSettings(earlier.fields)}), so both sets of jobs will stay`;
   return `${text}${fields.batch && inList}.`;
 };
@@ -123,12 +122,6 @@ export const compareWithEarlier = (sources, fields, hasFolder, listed) => {
     return { text: "The earlier run was sent without a token, so both sets of jobs will stay.", tone: "wait" };
   }
   if (!earlier) return hasFolder && fields.batch !== "" ? { text: replaces } : {};
-  if (listed) {
-    return {
-      text: "This folder has jobs with these settings in the batch. If the jobnode command sent them, or their priority has "
-        + "changed, every file gets a second job. If they came with other folders, edited files are listed twice.",
-    };
-  }
   const replacement = earlier.source === sources[0] ? replaces : "That run had other folders, so its jobs stay in the list.";
   const text = `With these settings of the ${earlier.isComplete ? "earlier" : "interrupted"} run, unchanged files keep their jobs`
     + ", unless those were cancelled or have expired.";

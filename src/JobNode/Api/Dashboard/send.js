@@ -92,8 +92,9 @@ const lookUpRun = (delayMs = 0) => {
   // An interrupted run may have no jobs yet.
   if (folders.length === 0 || !name || sources.length === 0 || known?.isComplete === false) return;
   const ask = async () => {
+    if (lookup !== current) return;
     try {
-      current.run = await readRun(folders, name, known, () => lookup === current);
+      current.run = await readRun(sources[0], folders, name, known);
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
