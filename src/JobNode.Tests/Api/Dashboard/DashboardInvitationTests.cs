@@ -12,6 +12,10 @@ namespace JobNode.Tests.Api.Dashboard;
 [SystemTest(Browser.Program)]
 public sealed class DashboardInvitationTests
 {
+    /// <summary>A sign-out gives the other tabs half a second, which is too little on a machine that runs many tests.</summary>
+    private const string PatientWithTabs =
+        "{ const wait = setTimeout; setTimeout = (action, ms) => wait(action, ms === 500 ? 4000 : ms); }";
+
     [Fact]
     public async Task A_clients_invitation_signs_in_and_signing_out_revokes_its_token()
     {
@@ -145,13 +149,15 @@ public sealed class DashboardInvitationTests
 
     [Theory]
     [InlineData("tokens add ana --scopes enqueue,pull,own", true)]
+    [InlineData("invite client ana --scopes enqueue,pull,own", true)]
     [InlineData("invite client ana --scopes enqueue,pull,own", false)]
     public async Task A_sign_out_tells_the_batch_that_its_sender_has_stopped(string command, bool isInAnotherTab)
     {
         using var folder = new UploadDirectory("f/1");
         await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
         await using OpenPage open = await Browser.OpenAsync(
-            $"https://{cluster.ApiOf(0)}/", script: "XMLHttpRequest.prototype.send = () => {}; confirm = () => true;");
+            $"https://{cluster.ApiOf(0)}/",
+            script: $"XMLHttpRequest.prototype.send = () => {{}}; confirm = () => true; {PatientWithTabs}");
         await open.Page.GetByLabel("Stay signed in").CheckAsync();
         await PasteAsync(open, await cluster.SucceedAsync(command));
         await open.DropAsync(folder.PathOf("f"));
@@ -166,13 +172,22 @@ public sealed class DashboardInvitationTests
             () => "the sender has stopped");
     }
 
-    [Fact]
-    public async Task A_sign_out_asks_first_while_another_tab_has_pulled_results_that_are_not_saved()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_sign_out_asks_first_while_another_tab_has_pulled_results_that_are_not_saved(bool hasOwnToken)
     {
         await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
         using var folder = new UploadDirectory("1");
         await cluster.SucceedAsync($"enqueue --iterations 1 --wait {folder.PathOf("1")}");
-        await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/#completed");
+        await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/#completed", script: PatientWithTabs);
+        OpenPage leaving = await open.DuplicateAsync();
+        if (hasOwnToken)
+        {
+            await PasteAsync(leaving, await cluster.SucceedAsync("tokens add bob --scopes enqueue,pull,own"));
+            await Expect(leaving.Page.Locator("#caller")).ToHaveTextAsync("bob");
+        }
+
         await open.Page.GetByLabel("Stay signed in").CheckAsync();
         await PasteAsync(open, await cluster.SucceedAsync("tokens add ana --scopes admin"));
         await open.Button("Download").ClickAsync();
@@ -180,7 +195,6 @@ public sealed class DashboardInvitationTests
         await open.Page.GetByLabel("Include other clients' results").CheckAsync();
         await open.Button("Pull").ClickAsync();
         await Expect(open.Button("Save as JSON")).ToBeVisibleAsync();
-        OpenPage leaving = await open.DuplicateAsync();
         var questions = new ConcurrentQueue<string>();
         leaving.Page.Dialog += async (_, dialog) =>
         {

@@ -2,12 +2,12 @@
 import { ApiError, caller, exchange, isAnonymous, request } from "./api.js";
 import { buttonsOf, byId, delay, hasUnsavedWork, setMessage, setText, unsavedWork } from "./common.js";
 import { findMisuse, parseInvitation, redeem, resemblesInvitation } from "./invitation.js";
-import { forgetToken, isFromInvitation, parseToken, readAnonymousName, readToken, storeToken } from "./token.js";
+import { forgetToken, isFromInvitation, parseToken, readAnonymousName, readToken, sharesToken, storeToken } from "./token.js";
 import { leaveUploads } from "./upload.js";
 
 const dialog = byId("login-dialog", HTMLDialogElement), field = byId("token", HTMLInputElement), close = byId("login-close");
 const submit = byId("login-submit", HTMLButtonElement);
-const logoutTimeoutMs = 5000, answerTimeoutMs = 300;
+const logoutTimeoutMs = 5000, answerTimeoutMs = 500;
 const tokenFile = navigator.userAgent.includes("Windows") ? "%APPDATA%\\jobnode\\login\\token" : "~/.config/jobnode/login/token";
 const useToken = "Without a quorum, an invitation cannot sign you in, but a token can. "
   + `If you have used 'jobnode login' before, yours is in ${tokenFile}.`;
@@ -22,23 +22,30 @@ export const startOver = () => {
   location.reload();
 };
 
-/** A sign-out clears all tabs with its token. Unless the user stays signed in, each has its own copy of that token. */
+/** A sign-out clears the tabs that have a copy of its token, and those that were to stay signed in. */
 const tabs = new BroadcastChannel("jobnode-sign-out");
 let isAnotherTabBusy = false;
-tabs.onmessage = ({ data: { asked, isBusy, signedOut } }) => {
-  if (isBusy) isAnotherTabBusy = true;
-  if (asked === caller.token && hasUnsavedWork()) tabs.postMessage({ isBusy: true });
-  if (signedOut && signedOut === caller.token) {
+tabs.onmessage = ({ data: { step, token } }) => {
+  if (step === "busy") isAnotherTabBusy = true;
+  if (!caller.token || (token !== caller.token && !sharesToken())) return;
+  if (step === "ask" && hasUnsavedWork()) tabs.postMessage({ step: "busy" });
+  if (step === "stop") leaveUploads();
+  if (step === "forget") {
     forgetToken();
     startOver();
   }
 };
 
-/** Asks the user if this tab or another would lose work. No tab knows how many others there are, so it waits a fixed time. */
+/** No tab knows how many others there are, so they get a fixed time. @param {"ask" | "stop"} step */
+const tellTabs = step => {
+  tabs.postMessage({ step, token: readToken() });
+  return delay(answerTimeoutMs);
+};
+
+/** Asks the user if this tab or another would lose work. */
 const confirmSignOut = async () => {
   isAnotherTabBusy = false;
-  tabs.postMessage({ asked: readToken() });
-  await delay(answerTimeoutMs);
+  await tellTabs("ask");
   if (!isAnotherTabBusy && !hasUnsavedWork()) return true;
   const where = isAnotherTabBusy ? " Another tab has such work." : "";
   return confirm(`Sign out? That stops sending, and drops the pulled results that are not saved.${where}`);
@@ -47,7 +54,7 @@ const confirmSignOut = async () => {
 const signOut = async () => {
   if (!await confirmSignOut()) return;
   isSigningOut = true;
-  await leaveUploads();
+  await Promise.all([leaveUploads(), isAnotherTabBusy && tellTabs("stop")]); // while the token is still valid
   try {
     if (isFromInvitation()) await exchange("POST", "logout", {}, logoutTimeoutMs);
   } catch (error) {
@@ -56,7 +63,7 @@ const signOut = async () => {
       alert(`${error.message} This browser forgets your token, but it may stay valid until an operator removes it.`);
     }
   }
-  tabs.postMessage({ signedOut: readToken() });
+  tabs.postMessage({ step: "forget", token: readToken() });
   forgetToken();
   isSigningOut = false;
   startOver();

@@ -18,6 +18,9 @@ const read = key => sessionStorage.getItem(key) ?? localStorage.getItem(key) ?? 
 
 export const readToken = () => parseToken(read(tokenKey));
 
+/** Whether this tab shares its token with all that have none of their own. */
+export const sharesToken = () => sessionStorage.getItem(tokenKey) === null;
+
 /** The client that this browser was before it signed in; empty if it needed a token from the start. */
 export const readAnonymousName = () => read(anonymousKey);
 
