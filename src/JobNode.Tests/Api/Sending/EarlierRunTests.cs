@@ -14,8 +14,9 @@ public sealed class EarlierRunTests
         await cluster.StartIdleAsync();
         await SendAsync(cluster, "f", "f/1", "iterations=9007199254740993&priority=3&hash=sha256");
         await SendAsync(cluster, "f", "f/1", "iterations=6&proof=true");
-        await SendAsync(cluster, "/data/f", "f/1", "iterations=7&priority=9");
+        await SendAsync(cluster, "/data/f", "./f/1", "iterations=7&priority=9");
         await SendAsync(cluster, "of", "of/1", "iterations=8");
+        await SendAsync(cluster, "/data/f2", "/data/f2/f", "iterations=8");
         await cluster.RequestAsync(HttpMethod.Post, 0, "/jobs/priority?batch=mine&priority=5", ApiJson.Default.ChangedJobs);
 
         EarlierRun[] expected =

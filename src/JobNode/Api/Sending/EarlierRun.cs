@@ -25,7 +25,7 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
     private const int MaxListed = 100;
 
     /// <summary>An old leader lacks the route. That needs no <see cref="ProtocolGate"/>: the form warns of any failure.</summary>
-    public static void Map(IEndpointRouteBuilder routes) => routes.MapGet("/dashboard/runs", List)
+    public static void Map(IEndpointRouteBuilder routes) => routes.MapGet("/dashboard/runs", ListAsync)
         .RequireScope("enqueue")
         .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync)
         .ExcludeFromDescription();
@@ -34,17 +34,24 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
     /// Lists the caller's runs of a source, and then those of other sources that have sent files in one of the folders, each
     /// newest first. Slashes separate the folders. A run counts only while the batch lists one of its jobs that is not cancelled.
     /// </summary>
-    private static JsonResponse List(HttpContext http, string? batch, string? source, string? folders, ReplicatedJobs jobs)
+    private static async Task<JsonResponse> ListAsync(
+        HttpContext http, string? batch, string? source, string? folders, ReplicatedJobs jobs)
     {
         var search = new Search(
             StoredKeys.OfBatch(Query.RequireBatch(batch)),
             Caller.Of(http).Name,
             StoredKeys.OfSource(Query.ParseSource(source ?? "")),
-            [.. (folders ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(folder => $"{folder}/")]);
-        List<EarlierRun> runs = [.. jobs.ReadPages<(ulong Number, EarlierRun Run), PageCursor>(search.ReadPage)
-            .GroupBy(found => found.Run, found => found.Number)
-            .OrderByDescending(numbers => (numbers.Key.IsSameSource, numbers.Max()))
-            .Select(numbers => numbers.Key)
+            [.. (folders ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(folder => $"/{folder}/")]);
+        for (PageCursor? next = default(PageCursor); next is { } from;)
+        {
+            await http.YieldLockAsync(isFirst: from == default);
+            next = jobs.Read(tables => search.ReadPage(tables, from));
+        }
+
+        List<EarlierRun> runs = [.. search.Found
+            .OrderByDescending(found => (found.Value.IsSameSource, found.Key))
+            .Select(found => found.Value)
+            .Distinct()
             .Take(MaxListed)];
         return new JsonResponse(runs);
     }
@@ -53,33 +60,32 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
     private static int FirstPriorityOf(JobRecord job, ulong settingsHash) => Enumerable.Range(0, Limits.MaxPriority + 1)
         .FirstOrDefault(priority => Run.HashSettings(job with { Priority = priority }) == settingsHash, job.Priority);
 
-    private sealed class Search(UInt128 batch, string client, ulong source, string[] prefixes)
+    private sealed class Search(UInt128 batch, string client, ulong source, string[] folders)
     {
-        /// <summary>The runs that were found, by number. The jobs without a run count as run 0.</summary>
-        private readonly HashSet<ulong> _found = [];
+        /// <summary>The runs by number. The jobs without a run count as run 0.</summary>
+        public Dictionary<ulong, EarlierRun> Found { get; } = [];
 
-        public (IEnumerable<(ulong, EarlierRun)>, PageCursor?) ReadPage(JobTables tables, PageCursor from)
+        public PageCursor? ReadPage(JobTables tables, PageCursor from)
         {
             var filter = new JobFilter(Batches: [batch], Clients: tables.Clients.NumbersOf(client), IsSuperseded: false);
             (List<JobRecord> page, PageCursor? next) = new JobPages(tables, filter).Read(Limits.MaxJobsPerCommand, from);
-            List<(ulong, EarlierRun)> runs = [];
             foreach (JobRecord job in page.Where(job => job.State != JobState.Cancelled))
             {
                 RunSlot slot = tables.Labels.RunOf(job.Id);
                 Run run = slot.Exists ? tables.Runs[slot] : default;
                 bool isSameSource = run.SourceKey == source;
-                if (!_found.Contains(run.Number) && (isSameSource || IsInFolder(tables.Labels.NameOf(job.Id))))
+                if (!Found.ContainsKey(run.Number) && (isSameSource || IsInFolder(tables.Labels.NameOf(job.Id))))
                 {
-                    _found.Add(run.Number);
                     int priority = FirstPriorityOf(job, run.SettingsHash);
                     string hash = HashFunction.NameOf(job.Function);
-                    runs.Add((run.Number, new EarlierRun($"{job.Iterations}", hash, priority, job.HasProof, isSameSource)));
+                    Found[run.Number] = new EarlierRun($"{job.Iterations}", hash, priority, job.HasProof, isSameSource);
                 }
             }
 
-            return (runs, next);
+            return next;
         }
 
-        private bool IsInFolder(string name) => prefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal));
+        /// <summary>The CLI names a file by its path as typed, so the folder may be at any depth.</summary>
+        private bool IsInFolder(string name) => folders.Any($"/{name}".Contains);
     }
 }
