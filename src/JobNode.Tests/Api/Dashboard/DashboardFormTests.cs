@@ -243,6 +243,64 @@ public sealed class DashboardFormTests
     }
 
     [Fact]
+    public async Task A_cancelled_run_brings_no_warning_unless_it_belongs_to_a_former_address()
+    {
+        using var folder = new UploadDirectory("mine/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        ILocator note = open.Page.Locator("#earlier-run");
+        await open.DropAsync(folder.PathOf("mine"));
+        await open.Field("Iterations").FillAsync("1e12");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
+        await cluster.RequestAsync(HttpMethod.Delete, 0, "/batches/mine", ApiJson.Default.Done);
+
+        await open.DropAsync(folder.PathOf("mine"));
+        await open.Field("Iterations").FillAsync("1M");
+        await Expect(open.Page.Locator("#estimate")).ToContainTextAsync("1 job of");
+        await Expect(note).ToContainTextAsync("The batch no longer lists the earlier run.");
+
+        await open.Page.RouteAsync(
+            "**/caller", route => route.FulfillAsync(new() { Body = """{"name":"10.0.0.9","may":["enqueue","cancel"]}""" }));
+        await open.Page.ReloadAsync();
+        await open.Page.RunAndWaitForRequestFinishedAsync(
+            () => open.DropAsync(folder.PathOf("mine")), new() { Predicate = request => request.Url.Contains(Lookup) });
+        await open.Field("Iterations").FillAsync("1M");
+        await Expect(note).ToContainTextAsync("both sets of jobs will stay");
+    }
+
+    [Fact]
+    public async Task The_next_folder_inherits_what_the_user_has_typed_but_not_what_the_form_has_offered()
+    {
+        using var folder = new UploadDirectory("f/1", "g/1", "h/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        (string Folder, string Offered, string? Typed)[] runs =
+            [("f", "1000", "5"), ("g", "5", "6k"), ("f", "5", null), ("h", "6k", null), ("f", "5", "7")];
+        foreach ((string name, string offered, string? typed) in runs)
+        {
+            await open.Page.RunAndWaitForRequestFinishedAsync(
+                () => open.DropAsync(folder.PathOf(name)), new() { Predicate = request => request.Url.Contains(Lookup) });
+            await Expect(open.Page.Locator("#batch")).ToHaveValueAsync(name);
+            await Expect(open.Field("Iterations")).ToHaveValueAsync(offered);
+            if (typed is not null)
+            {
+                await open.Field("Iterations").FillAsync(typed);
+            }
+
+            await open.Button("Send").ClickAsync();
+            await Expect(open.Page.Locator("#announcer")).ToContainTextAsync($"{name}: 1 file sent.");
+        }
+
+        await open.Button("New job").ClickAsync();
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        await Expect(open.Page.Locator("#batch")).ToBeEmptyAsync();
+        open.AssertNoErrors();
+    }
+
+    [Fact]
     public async Task Send_shows_the_settings_of_an_earlier_run_that_the_cluster_reports_only_after_the_click()
     {
         using var folder = new UploadDirectory("mine/1");

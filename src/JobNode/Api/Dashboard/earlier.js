@@ -8,8 +8,13 @@ import { readAnonymousName } from "./token.js";
 
 /**
  * @typedef {Record<string, string>} Fields as in a request
- * @typedef {{ source: string, fields: Fields, isComplete: boolean, replaces?: boolean }} EarlierRun
- * Only an interrupted run has `replaces`. The source is empty if the cluster says only that it is another one.
+ * @typedef {object} EarlierRun
+ * @property {string} source empty if the cluster says only that it is another one
+ * @property {Fields} fields
+ * @property {boolean} isComplete
+ * @property {boolean} [replaces] of an interrupted run
+ * @property {string} [client] the owner of a complete run
+ * @property {boolean} [isGone] whether the batch no longer lists it
  */
 
 const maxBatches = 10; // per source
@@ -61,7 +66,9 @@ export const readRun = async (source, folders, batch, known) => {
   const isKnown = known
     && listed.some(run => run.isSameSource === (known.source === source) && isSame(fieldsOf(run), known.fields));
   const [run] = listed;
-  if (isKnown || !run) return undefined;
+  if (isKnown) return undefined;
+  // Without a token, the caller is its address. If that has changed, the answer says nothing about the remembered run.
+  if (!run) return known?.client === caller.name ? { ...known, isGone: true } : undefined;
   return { source: run.isSameSource ? source : "", fields: fieldsOf({ ...run, batch }), isComplete: true };
 };
 
@@ -98,7 +105,7 @@ const findDifference = (earlier, source, fields) => {
     return "This will not finish the interrupted run, which had other folders. For that, drop exactly those, all at once.";
   }
   if (earlier.replaces) return "The interrupted run had “Replace all that I have”. Tick it again, or the older jobs will stay.";
-  const advice = "To list only the new one, tick “Replace all that I have”";
+  const advice = "“Replace all that I have” takes all your other jobs off the list, even those of other folders";
   if (isSame(fields, earlier.fields)) {
     return earlier.source ? ""
       : `The earlier run came from a program or had other folders, so it stays, and files may be listed twice. ${advice}.`;
@@ -115,6 +122,7 @@ const findDifference = (earlier, source, fields) => {
  * @returns {{ text?: string, tone?: string }}
  */
 export const compareWithEarlier = (sources, fields, hasFolder, listed) => {
+  if (listed?.isGone) return { text: "The batch no longer lists the earlier run. Check the settings before you send it again." };
   const runs = listed ? [listed] : sources.map(source => findRun([source], fields.batch) ?? findRun([source]));
   const difference = runs.map(run => findDifference(run, sources[0], fields)).find(Boolean), earlier = runs.find(Boolean);
   if (difference) return { text: difference, tone: "wait" };

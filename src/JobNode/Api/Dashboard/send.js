@@ -37,7 +37,8 @@ const replace = byId("replace", HTMLInputElement);
 let chosen = [];
 let folder = ""; // the chosen folder's name is the default batch name
 let isAgain = false; // the files get new jobs, even if the cluster has theirs
-let isPrefilled = false; // the settings are not the user's own, so the next job does not inherit them
+/** The settings before others were offered. The next job inherits these. @type {Record<string, string> | undefined} */
+let ownFields;
 let generation = 0, typing = 0;
 /** The node's answer about the present settings; null until it has one. @type {Estimate | null} */
 let answer = null;
@@ -193,29 +194,29 @@ const open = (message = "") => {
 byId("open-send").onclick = () => open();
 
 const reset = () => {
-  const text = textInput.value;
-  if (isPrefilled) form.reset();
-  textInput.value = text === sampleText ? draft : text;
+  if (ownFields) prefill(ownFields);
+  if (textInput.value === sampleText) textInput.value = draft;
   if (batch.value === folder && !edited.has(batch)) batch.value = "";
-  if (isPrefilled || chosen.length > 0) edited.clear(); // they were meant for these files
+  if (ownFields || chosen.length > 0) edited.clear(); // they were meant for these files
   chosen = [];
   sources = [];
   lookup = {};
   draft = "";
   replace.checked = false;
-  isAgain = isPrefilled = false;
+  isAgain = false;
+  ownFields = undefined;
   generation++;
 };
 dialog.onclose = () => { if (!dialog.open) reset(); };
 
 /** @param {Record<string, string>} fields as in a request */
 const prefill = fields => {
+  ownFields ??= { ...readFields(), iterations: iterations.value, batch: "" };
   if (!edited.has(iterations)) iterations.value = fields.iterations;
   if (!edited.has(hash)) hash.value = fields.hash ?? defaultHash;
   if (!edited.has(priority)) priority.value = fields.priority ?? "0";
   if (!edited.has(batch)) batch.value = fields.batch ?? "";
   if (!edited.has(proof)) proof.checked = fields.proof === "true";
-  isPrefilled = true;
 };
 
 onChosen((items, name, askedBatch) => {
@@ -285,8 +286,8 @@ form.onsubmit = async event => {
   const sent = upload(items, fields, text === "" ? sourcesOf(items)[0] : sourceOf([name]), replace.checked);
   localStorage.setItem(hasSentKey, "1");
   if (text !== "") textInput.value = draft;
-  edited.clear();
   reset();
+  edited.clear();
   dialog.close();
   const viewWithoutBatch = caller.name ? "work" : "active";
   const place = fields.batch ? { view: "all", client: caller.name } : { view: viewWithoutBatch, client: "" };

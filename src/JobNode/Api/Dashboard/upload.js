@@ -134,7 +134,7 @@ export const upload = async (items, fields, source, replaces) => {
 
   const isComplete = !run.isStopped && items.every(item => item.outcome), notes = notesOf(run), changes = changesOf(run);
   // Loose files supersede nothing, so their next run is a new one.
-  const completed = items.some(isInFolder) ? { source, fields, isComplete } : undefined;
+  const completed = items.some(isInFolder) ? { source, fields, isComplete, client: run.start.client } : undefined;
   for (const each of sources) {
     if (run.isInvalid) rememberRun(each, fields.batch, earlier.get(each));
     if (isComplete) rememberRun(each, fields.batch, completed);
