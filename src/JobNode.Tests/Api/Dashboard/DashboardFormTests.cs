@@ -12,6 +12,7 @@ namespace JobNode.Tests.Api.Dashboard;
 [SystemTest(Browser.Program)]
 public sealed class DashboardFormTests
 {
+    private const string Switched = "The form took settings from the earlier run.";
     private const string Lookup = "dashboard/runs";
     private const string Looking = "Looking for an earlier run …";
 
@@ -301,6 +302,49 @@ public sealed class DashboardFormTests
     }
 
     [Fact]
+    public async Task Once_replace_is_ticked_the_form_keeps_its_settings_and_says_if_they_are_an_earlier_runs()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await SendToBatchAsync(cluster, folder, "f", "7");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        ILocator note = open.Page.Locator("#earlier-run");
+        await open.DropAsync(folder.PathOf("f"));
+        await open.Page.Locator("#batch").FillAsync("mine");
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        await open.Page.Locator("#replace").CheckAsync();
+        await Expect(note).ToHaveTextAsync(Switched);
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        await open.Button("Close").ClickAsync();
+
+        await open.DropAsync(folder.PathOf("f"));
+        await open.Page.Locator("#replace").CheckAsync();
+        await open.Page.RunAndWaitForRequestFinishedAsync(
+            () => open.Page.Locator("#batch").FillAsync("mine"),
+            new() { Predicate = request => request.Url.Contains($"{Lookup}?batch=mine") });
+        await Expect(note).ToBeHiddenAsync();
+        await open.Button("Send").ClickAsync();
+
+        await Expect(open.Runs).ToContainTextAsync("1 job is superseded");
+        Assert.Equal(1000ul, (await ListAsync(cluster))[^1].Iterations);
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task A_leader_that_cannot_report_earlier_runs_is_named_as_the_cause()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        await open.Page.RouteAsync(url => url.Contains(Lookup), route => route.FulfillAsync(new() { Status = 404 }));
+
+        await open.DropAsync(folder.PathOf("f"));
+
+        await Expect(open.Page.Locator("#earlier-run")).ToContainTextAsync("other settings. The leader is too old.");
+    }
+
+    [Fact]
     public async Task Send_shows_the_settings_of_an_earlier_run_that_the_cluster_reports_only_after_the_click()
     {
         using var folder = new UploadDirectory("mine/1");
@@ -494,7 +538,7 @@ public sealed class DashboardFormTests
 
         await open.DropAsync(folder.PathOf("h"), folder.PathOf("g"));
         await Expect(open.Field("Iterations")).ToHaveValueAsync("5");
-        await Expect(note).ToHaveTextAsync("The earlier run went to batch f, so both sets of jobs will stay.");
+        await Expect(note).ToHaveTextAsync($"{Switched} The earlier run went to batch f, so both sets of jobs will stay.");
         open.AssertNoErrors();
     }
 

@@ -56,7 +56,7 @@ const edited = new Set();
 form.addEventListener("input", ({ target }) => {
   edited.add(target);
   if (batch.value.trim() === "") edited.delete(batch);
-  const earlier = target === batch && findRun(sources, readFields().batch);
+  const earlier = target === batch && !replace.checked && findRun(sources, readFields().batch);
   if (earlier) {
     prefill(earlier.fields);
     estimate();
@@ -79,9 +79,14 @@ const describeEarlierRun = () => {
   return compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup.run);
 };
 
+/** Whether an earlier run's settings have taken the place of the user's own. */
+const hasSwitched = () => sources.length > 0 && ownFields
+  && ([iterations, hash, priority].some(field => !edited.has(field) && field.value !== ownFields?.[field.id])
+    || (!edited.has(proof) && proof.checked !== Boolean(ownFields.proof)));
+
 const showEarlierRun = () => {
   const { text = "", tone = "" } = describeEarlierRun();
-  setText(byId("earlier-run"), text);
+  setText(byId("earlier-run"), hasSwitched() ? `The form took settings from the earlier run. ${text}` : text);
   byId("earlier-run").className = tone;
 };
 
@@ -99,12 +104,12 @@ const lookUpRun = (delayMs = 0) => {
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      current.error = error.message;
+      current.error = error.status === 404 ? "The leader is too old." : error.message;
       if (error.isTransient) setTimeout(ask, retryDelayMs);
     }
     current.pending = undefined;
     if (lookup !== current) return;
-    if (!current.run) return showEarlierRun();
+    if (!current.run || replace.checked) return showEarlierRun();
     prefill(current.run.fields);
     if (document.activeElement === iterations && !edited.has(iterations)) iterations.select();
     estimate();
