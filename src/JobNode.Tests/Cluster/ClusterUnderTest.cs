@@ -336,6 +336,10 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public Task UntilPullsWaitAsync(int count) =>
         Wait.UntilAsync(() => Running.Sum(node => Get<ResultWaiters>(node).Count) == count, $"{count} pulls are waiting");
 
+    /// <summary>Waits until a long poll is waiting for a job.</summary>
+    public Task UntilReadWaitsAsync() =>
+        Wait.UntilAsync(() => Running.Any(node => Get<JobWaiters>(node).Count > 0), "a request waits for its job");
+
     /// <summary>Waits until a node has begun this many more elections, as seen by another node.</summary>
     public Task UntilCampaignedAsync(int candidate, int voter, int elections)
     {

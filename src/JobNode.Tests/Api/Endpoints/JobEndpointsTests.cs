@@ -67,7 +67,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         Assert.Contains(pending, page.Jobs);
 
         Task<JobView> waiting = node.ReadAsync(id, "?wait=2m");
-        await UntilLongPollAsync(node.Cluster);
+        await node.Cluster.UntilReadWaitsAsync();
         Assert.False(waiting.IsCompleted);
         await node.CompleteAsync(id);
         JobView done = await waiting;
@@ -505,9 +505,9 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         int leader = await cluster.WaitForLeaderAsync();
         int other = (leader + 1) % 3;
         Task<HttpResponseMessage> waiting = cluster.Http.GetAsync(cluster.Api(other, $"/jobs/{id}?wait=2m"));
-        await UntilLongPollAsync(cluster);
+        await cluster.UntilReadWaitsAsync();
         await cluster.CrashAsync(leader);
-        await UntilLongPollAsync(cluster);
+        await cluster.UntilReadWaitsAsync();
         await Wait.UntilAsync(
             async () => (await cluster.Http.DeleteAsync(cluster.Api(other, $"/jobs/{id}"))).IsSuccessStatusCode,
             () => "the job is cancelled");
@@ -522,7 +522,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         await cluster.WaitForLeaderAsync();
         string id = await cluster.EnqueueAsync(0, iterations: 3);
         Task<HttpResponseMessage> waiting = cluster.Http.GetAsync(cluster.Api(0, $"/jobs/{id}?wait=5m"));
-        await UntilLongPollAsync(cluster);
+        await cluster.UntilReadWaitsAsync();
         Task stopping = cluster.StopAsync(0);
         Assert.Equal("pending", (await waiting).Read(ApiJson.Default.JobView).State);
         await stopping;
@@ -561,7 +561,4 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         {
         }
     }
-
-    private static Task UntilLongPollAsync(ClusterUnderTest cluster) => Wait.UntilAsync(
-        () => cluster.Running.Any(running => cluster.Get<JobWaiters>(running).Count > 0), "a request waits for its job");
 }

@@ -76,14 +76,9 @@ public sealed class ClusterHasherTests : IDisposable
         Task<CliRun> running = RunAsync(cluster, verify);
         await UntilPendingAsync();
 
-        // A run that is still submitting sends cancelled pieces again, so cancel until it fails.
-        await Wait.UntilAsync(
-            async () =>
-            {
-                await RunAsync(cluster, $"cancel --batch {(await ReadBatchAsync(cluster))!.Name} --yes");
-                return running.IsCompleted;
-            },
-            () => "the run fails");
+        // A run that is still submitting sends cancelled pieces again.
+        await cluster.UntilReadWaitsAsync();
+        await RunAsync(cluster, $"cancel --batch {(await ReadBatchAsync(cluster))!.Name} --yes");
         Assert.Equal((1, ""), ((await running).Code, (await running).Output));
         Assert.Contains("was cancelled. Repeat the command to resume.", (await running).Errors);
 

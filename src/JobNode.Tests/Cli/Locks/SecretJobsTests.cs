@@ -74,7 +74,7 @@ public sealed class SecretJobsTests : IAsyncDisposable
     {
         await StartAsync();
         Task<CliRun> first = LockAsync("ana");
-        JobRecord[] sent = await WaitForJobsAsync(Chains);
+        JobRecord[] sent = await WaitForSubmissionAsync();
         await ReadAsync($"DELETE /jobs/{new JobId(sent[0].Id)}");
         Assert.Contains("was cancelled", (await first).Errors);
         await CompleteAsync(sent[1..], Chains - 1);
@@ -89,7 +89,7 @@ public sealed class SecretJobsTests : IAsyncDisposable
     {
         await StartAsync();
         Task<CliRun> locking = LockAsync("ana");
-        JobRecord[] sent = await WaitForJobsAsync(Chains);
+        JobRecord[] sent = await WaitForSubmissionAsync();
         await CompleteAsync(sent[^3..], 3);
         string batch = _cluster.JobsOf(_leader).Read(tables => tables.Labels.Of(sent[0].Id).Batch);
 
@@ -106,7 +106,7 @@ public sealed class SecretJobsTests : IAsyncDisposable
     {
         await StartAsync();
         Task<CliRun> locking = LockAsync(client: null);
-        JobRecord[] sent = await WaitForJobsAsync(Chains);
+        JobRecord[] sent = await WaitForSubmissionAsync();
         await ReadAsync($"DELETE /jobs/{new JobId(sent[0].Id)}");
         Assert.Contains("repeat it with --abandon", (await locking).Errors);
         await CompleteAsync(sent[1..], Chains - 1);
@@ -250,6 +250,13 @@ public sealed class SecretJobsTests : IAsyncDisposable
     {
         await Wait.UntilAsync(() => ListJobs().Length == count, $"the cluster has {count} jobs");
         return ListJobs();
+    }
+
+    /// <summary>A command that is still submitting takes a cancellation for an earlier run's, and sends the job again.</summary>
+    private async Task<JobRecord[]> WaitForSubmissionAsync()
+    {
+        await _cluster.UntilReadWaitsAsync();
+        return await WaitForJobsAsync(Chains);
     }
 
     private async Task CompleteAsync(JobRecord[] jobs, int count) =>
