@@ -60,11 +60,14 @@ public sealed class DashboardInvitationTests
         await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/");
         await PasteAsync(open, ana);
         await SendAsync("of-ana");
+        string jobOfAna = open.Page.Url;
         await cluster.SucceedAsync("tokens remove ana");
         await AssertOnlySignInAsync("no longer accepts your token", "of-ana");
 
         await open.Page.GetByLabel("Stay signed in").CheckAsync();
         await PasteAsync(open, bob);
+        await Expect(open.Page.Locator("#caller")).ToHaveTextAsync("bob");
+        await open.Page.GotoAsync(jobOfAna);
         await Expect(open.Page.Locator("#job-error")).ToContainTextAsync("Job not found. Your token shows only the jobs of bob.");
         await SendAsync("of-bob");
         OpenPage other = await open.DuplicateAsync();
@@ -87,6 +90,7 @@ public sealed class DashboardInvitationTests
             await Expect(open.Page.Locator("#reason")).ToHaveTextAsync("Sign in to see this cluster.");
             await Expect(open.Dialog).ToContainTextAsync(reason);
             await Expect(open.Page.Locator("#job-error")).ToBeEmptyAsync();
+            Assert.Equal("", await open.Page.EvaluateAsync<string>("() => location.hash"));
             string all = await open.Page.EvaluateAsync<string>("() => document.title + document.body.innerHTML");
             Assert.All((string[])[batch, "salaries", "unreachable"], text => Assert.DoesNotContain(text, all));
         }

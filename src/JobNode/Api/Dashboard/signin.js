@@ -19,6 +19,7 @@ export const startOver = () => {
   if (isSigningOut) return; // the token must be forgotten first
   document.body.hidden = true;
   unsavedWork.length = 0;
+  history.replaceState(null, "", "#"); // the fragment names a batch, a client or a job
   location.reload();
 };
 
