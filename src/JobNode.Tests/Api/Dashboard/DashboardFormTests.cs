@@ -12,7 +12,7 @@ namespace JobNode.Tests.Api.Dashboard;
 [SystemTest(Browser.Program)]
 public sealed class DashboardFormTests
 {
-    private const string Switched = "The form took settings from the earlier run.";
+    private const string Switched = "The form took settings from the earlier run in batch";
     private const string Lookup = "dashboard/runs";
     private const string Looking = "Looking for an earlier run …";
 
@@ -314,7 +314,7 @@ public sealed class DashboardFormTests
         await open.Page.Locator("#batch").FillAsync("mine");
         await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
         await open.Page.Locator("#replace").CheckAsync();
-        await Expect(note).ToHaveTextAsync(Switched);
+        await Expect(note).ToHaveTextAsync($"{Switched} mine.");
         await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
         await open.Button("Close").ClickAsync();
 
@@ -328,6 +328,73 @@ public sealed class DashboardFormTests
 
         await Expect(open.Runs).ToContainTextAsync("1 job is superseded");
         Assert.Equal(1000ul, (await ListAsync(cluster))[^1].Iterations);
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task With_replace_ticked_a_folder_brings_no_settings_and_those_of_another_batch_are_named()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        ILocator note = open.Page.Locator("#earlier-run");
+        await open.DropAsync(folder.PathOf("f"));
+        await open.Field("Iterations").FillAsync("5");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
+        await open.Page.ReloadAsync();
+
+        await open.Button("New job").ClickAsync();
+        await open.Page.Locator("#replace").CheckAsync();
+        await open.ChooseAsync("Choose folder", folder.PathOf("f"));
+        await Expect(open.Dialog).ToContainTextAsync("f: 1 file");
+        Assert.Equal(("1000", ""), (await open.Field("Iterations").InputValueAsync(), await note.TextContentAsync()));
+        await open.Button("Close").ClickAsync();
+
+        await open.DropAsync(folder.PathOf("f"));
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("5");
+        await open.Page.Locator("#replace").CheckAsync();
+        await open.Page.Locator("#batch").FillAsync("final");
+        await Expect(note).ToHaveTextAsync($"{Switched} f.");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task With_replace_ticked_an_interrupted_run_still_brings_its_settings()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await Browser.OpenAsync(node.Url, script: "XMLHttpRequest.prototype.send = () => {};");
+        await open.DropAsync(folder.PathOf("f"));
+        await open.Field("Iterations").FillAsync("5");
+        await open.Button("Send").ClickAsync();
+        await open.Button("Stop sending f").ClickAsync();
+        await open.Page.ReloadAsync();
+
+        await open.Button("New job").ClickAsync();
+        await open.Page.Locator("#replace").CheckAsync();
+        await open.ChooseAsync("Choose folder", folder.PathOf("f"));
+
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("5");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task The_samples_count_is_not_said_to_be_an_earlier_runs()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await open.Page.Locator("#sample").ClickAsync();
+
+        IFileChooser chooser = await open.Page.RunAndWaitForFileChooserAsync(
+            () => open.Dialog.GetByRole(AriaRole.Button, new() { Name = "Choose folder" }).ClickAsync());
+        await chooser.SetFilesAsync(folder.PathOf("f"));
+
+        await Expect(open.Dialog).ToContainTextAsync("f: 1 file");
+        Assert.DoesNotContain("took settings", await open.Page.Locator("#earlier-run").TextContentAsync());
         open.AssertNoErrors();
     }
 
@@ -538,7 +605,7 @@ public sealed class DashboardFormTests
 
         await open.DropAsync(folder.PathOf("h"), folder.PathOf("g"));
         await Expect(open.Field("Iterations")).ToHaveValueAsync("5");
-        await Expect(note).ToHaveTextAsync($"{Switched} The earlier run went to batch f, so both sets of jobs will stay.");
+        await Expect(note).ToHaveTextAsync($"{Switched} f. The earlier run went to batch f, so both sets of jobs will stay.");
         open.AssertNoErrors();
     }
 

@@ -39,6 +39,8 @@ let folder = ""; // the chosen folder's name is the default batch name
 let isAgain = false; // the files get new jobs, even if the cluster has theirs
 /** The settings before others were offered. The next job inherits these. @type {Record<string, string> | undefined} */
 let ownFields;
+/** The earlier run whose settings were offered last. @type {Record<string, string> | undefined} */
+let offered;
 let generation = 0, typing = 0;
 /** The node's answer about the present settings; null until it has one. @type {Estimate | null} */
 let answer = null;
@@ -58,7 +60,7 @@ form.addEventListener("input", ({ target }) => {
   if (batch.value.trim() === "") edited.delete(batch);
   const earlier = target === batch && !replace.checked && findRun(sources, readFields().batch);
   if (earlier) {
-    prefill(earlier.fields);
+    offer(earlier.fields);
     estimate();
   }
   if (target === batch) lookUpRun(typingDelayMs);
@@ -80,13 +82,13 @@ const describeEarlierRun = () => {
 };
 
 /** Whether an earlier run's settings have taken the place of the user's own. */
-const hasSwitched = () => sources.length > 0 && ownFields
+const hasSwitched = () => offered !== undefined
   && ([iterations, hash, priority].some(field => !edited.has(field) && field.value !== ownFields?.[field.id])
-    || (!edited.has(proof) && proof.checked !== Boolean(ownFields.proof)));
+    || (!edited.has(proof) && proof.checked !== Boolean(ownFields?.proof)));
 
 const showEarlierRun = () => {
-  const { text = "", tone = "" } = describeEarlierRun();
-  setText(byId("earlier-run"), hasSwitched() ? `The form took settings from the earlier run. ${text}` : text);
+  const { text = "", tone = "" } = describeEarlierRun(), place = offered?.batch ? ` in batch ${offered.batch}` : "";
+  setText(byId("earlier-run"), hasSwitched() ? `The form took settings from the earlier run${place}. ${text}` : text);
   byId("earlier-run").className = tone;
 };
 
@@ -110,7 +112,7 @@ const lookUpRun = (delayMs = 0) => {
     current.pending = undefined;
     if (lookup !== current) return;
     if (!current.run || replace.checked) return showEarlierRun();
-    prefill(current.run.fields);
+    offer(current.run.fields);
     if (document.activeElement === iterations && !edited.has(iterations)) iterations.select();
     estimate();
   };
@@ -209,7 +211,7 @@ const reset = () => {
   draft = "";
   replace.checked = false;
   isAgain = false;
-  ownFields = undefined;
+  ownFields = offered = undefined;
   generation++;
 };
 dialog.onclose = () => { if (!dialog.open) reset(); };
@@ -224,6 +226,12 @@ const prefill = fields => {
   if (!edited.has(proof)) proof.checked = fields.proof === "true";
 };
 
+/** @param {Record<string, string>} fields an earlier run's @param {string} name of the batch to send to */
+const offer = (fields, name = fields.batch) => {
+  offered = fields;
+  prefill({ ...fields, batch: name });
+};
+
 onChosen((items, name, askedBatch) => {
   chosen = [...chosen, ...items];
   if (chosen.length === 0) return open(`There are no files in ${name || "this folder"}.`);
@@ -234,7 +242,8 @@ onChosen((items, name, askedBatch) => {
   // Only an interrupted run names the batch. After a complete one, this may be another folder with the same name.
   const resumed = askedBatch ?? (last?.isComplete ? undefined : last?.fields.batch);
   const target = edited.has(batch) || resumed === undefined ? readFields().batch : resumed;
-  if (last) prefill({ ...(findRun(sources, target) ?? last).fields, batch: target });
+  const earlier = findRun(sources, target) ?? last;
+  if (earlier && !(replace.checked && earlier.isComplete)) offer(earlier.fields, target);
   lookUpRun();
   const roots = rootsOf(chosen);
   const hasText = textInput.value !== "" && textInput.value !== sampleText;
