@@ -85,7 +85,7 @@ internal static partial class Dashboard
     /// comment after a statement.
     /// </summary>
     [GeneratedRegex(
-        @"^ *(//.*|/\*([^*]|\*(?!/))*\*/)\n|^ +|(?<=[;,{]) // .*|/\*\* @type [^*\n]*\*/ ",
+        @"^ *(//.*|/\*([^*]|\*(?!/))*\*/|<!--.*-->)\n|^ +|(?<=[;,{]) // .*|/\*\* @type [^*\n]*\*/ ",
         RegexOptions.ExplicitCapture | RegexOptions.Multiline,
         InputParser.RegexTimeoutMs)]
     private static partial Regex LayoutRegex();
@@ -94,11 +94,15 @@ internal static partial class Dashboard
     /// Line breaks, and the spaces around some operators. So each statement must end in a semicolon, and no string may have such
     /// an operator between spaces.
     /// </summary>
-    [GeneratedRegex(@"(?<=[;,{}])\n+| (?<operator>=>?|[=!]==) ", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
+    [GeneratedRegex(
+        @"(?<=[;,{}(\[>])\n+|\n(?=[&|?:+.])| (?<operator>=>?|[=!]==) ",
+        RegexOptions.ExplicitCapture,
+        InputParser.RegexTimeoutMs)]
     private static partial Regex ScriptSpaceRegex();
 
     /// <summary>The white space and comments around CSS punctuation. So no string may have a brace or a semicolon.</summary>
-    [GeneratedRegex(@"(?<=[;{}])(\s|/\*[^*]*\*/)+| (?=[{}])|(?<=\w:) ", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
+    [GeneratedRegex(
+        @";\s*(?=})|(?<=[;{}])(\s|/\*[^*]*\*/)+| (?=[{}])|(?<=\w:) ", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
     private static partial Regex StyleSpaceRegex();
 
     [GeneratedRegex(
