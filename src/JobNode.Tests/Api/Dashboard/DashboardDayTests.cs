@@ -65,8 +65,11 @@ public sealed class DashboardDayTests
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#events");
+
+        // With a reload, the awaited response could still be that of the first load.
+        await open.Page.GotoAsync("about:blank");
         await open.Page.Clock.InstallAsync();
-        await open.Page.RunAndWaitForResponseAsync(() => open.Page.ReloadAsync(), "**/events");
+        await open.Page.RunAndWaitForResponseAsync(() => open.Page.GotoAsync($"{node.Url}/#events"), "**/events");
         ILocator events = open.Page.Locator("#events");
         node.Lose(quorum: true);
         await Expect(events).ToContainTextAsync("The cluster stopped");
