@@ -14,6 +14,9 @@ namespace JobNode.Harness;
 /// <param name="listing">The path of a large answer.</param>
 internal sealed class Crowd(IPAddress from, string settings, string listing)
 {
+    /// <summary>A listing that began with 200 and broke off, as when a node loses the leader whose answer it relays.</summary>
+    public const string AbortedListing = "aborted listing";
+
     private const int SliceBytes = 64 << 10;
 
     /// <summary>Shorter than an upload, so all hold memory together. Arriving at once, they would use up a small machine's CPU,
@@ -85,6 +88,11 @@ internal sealed class Crowd(IPAddress from, string settings, string listing)
             byte[] answer = new byte[SliceBytes];
             await stream.ReadExactlyAsync(answer.AsMemory(0, "HTTP/1.1 200".Length), timeout.Token);
             string code = Encoding.ASCII.GetString(answer, "HTTP/1.1 ".Length, 3);
+            if (request == $"GET {listing}" && code == "200")
+            {
+                status = AbortedListing;
+            }
+
             while (await stream.ReadAsync(answer, timeout.Token) > 0)
             {
                 await RealTime.DelayAsync(pauseMs);
@@ -94,7 +102,7 @@ internal sealed class Crowd(IPAddress from, string settings, string listing)
         }
         catch (Exception error) when (error is IOException or SocketException or OperationCanceledException)
         {
-            // It counts as broken.
+            // It counts as broken or aborted.
         }
 
         _answers.AddOrUpdate(status, 1, (_, count) => count + 1);

@@ -59,6 +59,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         }
 
         List<double> quiet = await WorkAsync(cluster, Length / 4);
+        long term = (await cluster.ReadStatusAsync(0)).Term;
 
         const string Short = "{\"text\":\"a\",\"iterations\":2}\n";
         var crowd = new Crowd(IPAddress.Parse("127.0.2.1"), "iterations=2", "/jobs?limit=1000");
@@ -94,7 +95,8 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         log.Take(MaxLogLines).ToList().ForEach(output.WriteLine);
         Assert.All(memoryAtEnd, megabytes => Assert.InRange(megabytes, 1, ContainerMb));
         Assert.Contains("200", crowd.Answers.Keys);
-        Assert.Empty(crowd.Answers.Keys.Except(["200", "429", "503"]));
+        string[] excused = (await cluster.ReadStatusAsync(0)).Term > term ? [Crowd.AbortedListing] : [];
+        Assert.Empty(crowd.Answers.Keys.Except(["200", "429", "503", .. excused]));
         Assert.InRange(log.Length, 0, MaxLogLines);
     }
 
