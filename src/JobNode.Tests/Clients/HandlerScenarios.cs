@@ -177,7 +177,14 @@ public abstract class HandlerScenarios(OneNode node) : SendingScenarios(node)
     private protected Task<string> EnqueueToBatchAsync() => Node.EnqueueAsync("x", $"iterations=1&batch={Batch}");
 
     private protected Task UntilBatchHasAsync(string figure, int count) => Wait.UntilAsync(
-        async () => (int?)(await ReadBatchAsync())[figure] == count, () => $"the batch's {figure} is {count}");
+        async () => await BatchExistsAsync() && (int?)(await ReadBatchAsync())[figure] == count,
+        () => $"the batch's {figure} is {count}");
+
+    private async Task<bool> BatchExistsAsync()
+    {
+        using HttpResponseMessage response = await Node.Http.GetAsync($"/batches/{Batch}");
+        return response.IsSuccessStatusCode;
+    }
 
     private async Task<string[]> EnqueueToBatchAsync(int count)
     {

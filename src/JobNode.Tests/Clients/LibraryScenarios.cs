@@ -35,8 +35,6 @@ public abstract class LibraryScenarios(OneNode node) : NetworkScenarios(node)
         enqueues.SetResult();
         int JobsOf(ProxiedRequest request) => request.IsEnqueue ? Math.Max(1, request.Body.Count('\n')) : 0;
         await UntilAsync(run, () => Given.Requests.Sum(JobsOf) >= Calls, "every job is sent");
-        await Wait.UntilAsync(
-            async () => (await Node.Http.GetAsync($"/batches/{Batch}")).IsSuccessStatusCode, () => "the first job has arrived");
         await UntilBatchHasAsync("total", Calls);
 
         // A wait without a connection of its own looks now and then, so the other requests never stop.
