@@ -243,6 +243,45 @@ public sealed class DashboardFormTests
         open.AssertNoErrors();
     }
 
+    [Theory]
+    [InlineData("./1")]
+    [InlineData("1")]
+    [InlineData("sub/2")]
+    public async Task A_run_that_was_sent_from_inside_the_folder_brings_its_settings_and_a_warning(string name)
+    {
+        using var folder = new UploadDirectory("mine/1", "mine/sub/2");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await EarlierRunTests.SendAsync(cluster, "/data/mine", name, "iterations=7");
+        await EarlierRunTests.SendAsync(cluster, "/data/other", "./other/1", "iterations=8");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+
+        await open.DropAsync(folder.PathOf("mine"));
+
+        await Expect(open.Page.Locator("#earlier-run.wait")).ToContainTextAsync("so it stays, and files may be listed twice");
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task The_same_count_in_other_notation_is_no_change_of_settings()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await open.DropAsync(folder.PathOf("f"));
+        await open.Field("Iterations").FillAsync("1M");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync(" sent.");
+
+        await open.DropAsync(folder.PathOf("f"));
+
+        await Expect(open.Page.Locator("#earlier-run")).ToContainTextAsync("unchanged files keep their jobs");
+        Assert.DoesNotContain(Switched, await open.Page.Locator("#earlier-run").InnerTextAsync());
+        open.AssertNoErrors();
+    }
+
     [Fact]
     public async Task A_cancelled_run_brings_no_warning_unless_it_belongs_to_a_former_address()
     {

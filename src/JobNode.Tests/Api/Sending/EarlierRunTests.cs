@@ -28,6 +28,23 @@ public sealed class EarlierRunTests
         Assert.Equal(expected, await ListAsync(cluster));
     }
 
+    [Theory]
+    [InlineData("./a.txt", true)]
+    [InlineData("a.txt", true)]
+    [InlineData("./sub/1", true)]
+    [InlineData("sub/1", true)]
+    [InlineData("a.txt.old", false)]
+    [InlineData("./other/a.txt", false)]
+    [InlineData("other/sub/1", false)]
+    public async Task A_run_from_inside_the_folder_is_known_by_the_folders_entries(string name, bool isListed)
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await SendAsync(cluster, "/data/f", name, "iterations=5");
+
+        Assert.Equal(isListed ? 1 : 0, (await ListAsync(cluster)).Count);
+    }
+
     [Fact]
     public async Task A_run_that_is_superseded_or_cancelled_is_not_listed()
     {
@@ -58,5 +75,5 @@ public sealed class EarlierRunTests
     }
 
     private static Task<List<EarlierRun>> ListAsync(ClusterUnderTest cluster) => cluster.RequestAsync(
-        HttpMethod.Get, 0, "/dashboard/runs?batch=mine&source=f&folders=g/f", ApiJson.Default.ListEarlierRun);
+        HttpMethod.Get, 0, "/dashboard/runs?batch=mine&source=f&folders=g/f&entries=a.txt/sub", ApiJson.Default.ListEarlierRun);
 }

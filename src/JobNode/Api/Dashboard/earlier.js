@@ -18,11 +18,11 @@ import { readAnonymousName } from "./token.js";
  */
 
 const maxBatches = 10; // per source
-const maxFolders = 10; // that the cluster is asked about, in a URL
+const maxNames = 10; // of folders and their entries, that the cluster is asked about in a URL
 const replaces = "In its batch, a folder replaces an earlier one with the same name and settings.";
 
-/** The names of the folders and loose files. @param {import("./run.js").Item[]} files */
-export const rootsOf = files => [...new Set(files.map(file => file.path.split("/")[0]))];
+/** The names of the folders and loose files, or at depth 1, of the folders' entries. @param {import("./run.js").Item[]} files */
+export const rootsOf = (files, depth = 0) => [...new Set(files.map(file => file.path.split("/")[depth]))];
 
 /**
  * The source of these files, and then that of each folder among them, which may be sent alone or with others next time. Loose
@@ -54,13 +54,14 @@ const runsOf = source => {
 export const findRun = (sources, batch) => sources.flatMap(runsOf).find(run => batch === undefined || run.fields.batch === batch);
 
 /**
- * The caller's last run of this source in a batch, or else of another source with one of these folders. There is none as long as
- * the batch lists the run that this browser remembers.
- * @param {string} source @param {string[]} folders @param {string} batch @param {EarlierRun | undefined} known
+ * The caller's last run of this source in a batch, or else of another source with the folders of these files. There is none as
+ * long as the batch lists the run that this browser remembers.
+ * @param {string} source @param {import("./run.js").Item[]} files @param {string} batch @param {EarlierRun | undefined} known
  * @returns {Promise<EarlierRun | undefined>}
  */
-export const readRun = async (source, folders, batch, known) => {
-  const query = new URLSearchParams({ batch, source, folders: folders.slice(0, maxFolders).map(escapePath).join("/") });
+export const readRun = async (source, files, batch, known) => {
+  const [folders, entries] = [0, 1].map(depth => rootsOf(files, depth).slice(0, maxNames).map(escapePath).join("/"));
+  const query = new URLSearchParams({ batch, source, folders, entries });
   /** @type {(import("./common.js").Job & { isSameSource: boolean })[]} only the settings; see EarlierRun.cs */
   const listed = JSON.parse(await request("GET", `dashboard/runs?${query}`));
   const isKnown = known

@@ -44,6 +44,8 @@ let offered;
 let generation = 0, typing = 0;
 /** The node's answer about the present settings; null until it has one. @type {Estimate | null} */
 let answer = null;
+/** The counts that the node has read, in digits, by their text, such as "1M". @type {Map<string, string>} */
+const counts = new Map();
 /** Of the chosen files, if an earlier run may have sent them. @type {string[]} */
 let sources = [];
 /**
@@ -81,9 +83,11 @@ const describeEarlierRun = () => {
   return compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup.run);
 };
 
+const inDigits = (text = "") => counts.get(text) ?? text;
+
 /** Whether an earlier run's settings have taken the place of the user's own. */
 const hasSwitched = () => offered !== undefined
-  && ([iterations, hash, priority].some(field => !edited.has(field) && field.value !== ownFields?.[field.id])
+  && ([iterations, hash, priority].some(field => !edited.has(field) && field.value !== inDigits(ownFields?.[field.id]))
     || (!edited.has(proof) && proof.checked !== Boolean(ownFields?.proof)));
 
 const showEarlierRun = () => {
@@ -93,16 +97,16 @@ const showEarlierRun = () => {
 };
 
 const lookUpRun = (delayMs = 0) => {
-  const folders = rootsOf(chosen.filter(isInFolder)), name = readFields().batch, known = findRun(sources, name);
+  const files = chosen.filter(isInFolder), name = readFields().batch, known = findRun(sources, name);
   /** @type {typeof lookup} */
   const current = {};
   lookup = current;
   // An interrupted run may have no jobs yet.
-  if (folders.length === 0 || !name || sources.length === 0 || known?.isComplete === false) return;
+  if (files.length === 0 || !name || sources.length === 0 || known?.isComplete === false) return;
   const ask = async () => {
     if (lookup !== current) return;
     try {
-      current.run = await readRun(sources[0], folders, name, known);
+      current.run = await readRun(sources[0], files, name, known);
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
@@ -171,6 +175,7 @@ const estimate = async () => {
   }
   if (current !== generation) return false;
   answer = latest;
+  if (answer) counts.set(iterations.value, answer.iterations);
   showEarlierRun();
   setText(line, text);
   line.className = tone;

@@ -32,16 +32,18 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
 
     /// <summary>
     /// Lists the caller's runs of a source, and then those of other sources that have sent files in one of the folders, each
-    /// newest first. Slashes separate the folders. A run counts only while the batch lists one of its jobs that is not cancelled.
+    /// newest first. The entries are some of the folders' own files and subfolders. Slashes separate the names in both lists. A
+    /// run counts only while the batch lists one of its jobs that is not cancelled.
     /// </summary>
     private static async Task<JsonResponse> ListAsync(
-        HttpContext http, string? batch, string? source, string? folders, ReplicatedJobs jobs)
+        HttpContext http, string? batch, string? source, string? folders, string? entries, ReplicatedJobs jobs)
     {
         var search = new Search(
             StoredKeys.OfBatch(Query.RequireBatch(batch)),
             Caller.Of(http).Name,
             StoredKeys.OfSource(Query.ParseSource(source ?? "")),
-            [.. (folders ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(folder => $"/{folder}/")]);
+            ParseNames(folders),
+            ParseNames(entries));
         for (PageCursor? next = default(PageCursor); next is { } from;)
         {
             await http.YieldLockAsync(isFirst: from == default);
@@ -56,11 +58,15 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
         return new JsonResponse(runs);
     }
 
+    /// <summary>Each name gets a slash on both sides, so that it matches only a whole part of a path.</summary>
+    private static string[] ParseNames(string? list) =>
+        [.. (list ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(name => $"/{name}/")];
+
     /// <summary>A run keeps only a hash of its settings, but there are few priorities to try.</summary>
     private static int FirstPriorityOf(JobRecord job, ulong settingsHash) => Enumerable.Range(0, Limits.MaxPriority + 1)
         .FirstOrDefault(priority => Run.HashSettings(job with { Priority = priority }) == settingsHash, job.Priority);
 
-    private sealed class Search(UInt128 batch, string client, ulong source, string[] folders)
+    private sealed class Search(UInt128 batch, string client, ulong source, string[] folders, string[] entries)
     {
         /// <summary>The runs by number. The jobs without a run count as run 0.</summary>
         public Dictionary<ulong, EarlierRun> Found { get; } = [];
@@ -85,7 +91,13 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
             return next;
         }
 
-        /// <summary>The CLI names a file by its path as typed, so the folder may be at any depth.</summary>
-        private bool IsInFolder(string name) => folders.Any($"/{name}".Contains);
+        /// <summary>
+        /// The CLI names a file by its path as typed. So the folder may be at any depth, or missing, if it was sent as . or *.
+        /// </summary>
+        private bool IsInFolder(string name)
+        {
+            string path = name.StartsWith("./", StringComparison.Ordinal) ? name[1..] : $"/{name}", withSlash = $"{path}/";
+            return folders.Any(path.Contains) || entries.Any(entry => withSlash.StartsWith(entry, StringComparison.Ordinal));
+        }
     }
 }
