@@ -26,7 +26,7 @@ namespace JobNode.Api;
 [JsonSerializable(typeof(RunView))]
 [JsonSerializable(typeof(CallerView))]
 [JsonSerializable(typeof(WorkEstimate))]
-[JsonSerializable(typeof(List<EarlierRun>))]
+[JsonSerializable(typeof(EarlierRun.RunLookup))]
 [JsonSerializable(typeof(CancelledJob))]
 [JsonSerializable(typeof(ChangedJobs))]
 [JsonSerializable(typeof(ProblemView))]

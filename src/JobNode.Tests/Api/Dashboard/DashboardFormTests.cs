@@ -243,23 +243,22 @@ public sealed class DashboardFormTests
         open.AssertNoErrors();
     }
 
-    [Theory]
-    [InlineData("./1")]
-    [InlineData("1")]
-    [InlineData("sub/2")]
-    public async Task A_run_that_was_sent_from_inside_the_folder_brings_its_settings_and_a_warning(string name)
+    [Fact]
+    public async Task A_run_whose_names_lack_the_folder_is_said_to_stay_and_does_not_change_the_settings()
     {
-        using var folder = new UploadDirectory("mine/1", "mine/sub/2");
+        using var folder = new UploadDirectory("mine/1");
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartIdleAsync();
-        await EarlierRunTests.SendAsync(cluster, "/data/mine", name, "iterations=7");
-        await EarlierRunTests.SendAsync(cluster, "/data/other", "./other/1", "iterations=8");
+        await EarlierRunTests.SendAsync(cluster, "/data/mine", "./1", "iterations=7");
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}");
+        ILocator note = open.Page.Locator("#earlier-run");
 
         await open.DropAsync(folder.PathOf("mine"));
 
-        await Expect(open.Page.Locator("#earlier-run.wait")).ToContainTextAsync("so it stays, and files may be listed twice");
-        await Expect(open.Field("Iterations")).ToHaveValueAsync("7");
+        await Expect(note).ToContainTextAsync("Your other jobs in this batch stay.");
+        await Expect(open.Field("Iterations")).ToHaveValueAsync("1000");
+        await open.Page.Locator("#batch").FillAsync("empty");
+        await Expect(note).Not.ToContainTextAsync("other jobs");
         open.AssertNoErrors();
     }
 

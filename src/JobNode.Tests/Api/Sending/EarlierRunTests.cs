@@ -25,24 +25,24 @@ public sealed class EarlierRunTests
             new("9007199254740993", "sha256", Priority: 3, Proof: false, IsSameSource: true),
             new("7", "sha512", Priority: 9, Proof: false, IsSameSource: false),
         ];
-        Assert.Equal(expected, await ListAsync(cluster));
+        Assert.Equal(expected, (await ListAsync(cluster)).Runs);
     }
 
     [Theory]
-    [InlineData("./a.txt", true)]
-    [InlineData("a.txt", true)]
-    [InlineData("./sub/1", true)]
-    [InlineData("sub/1", true)]
-    [InlineData("a.txt.old", false)]
-    [InlineData("./other/a.txt", false)]
-    [InlineData("other/sub/1", false)]
-    public async Task A_run_from_inside_the_folder_is_known_by_the_folders_entries(string name, bool isListed)
+    [InlineData("f", "loose", false)]
+    [InlineData("/data/f", "f/1", false)]
+    [InlineData("/data/f", "./1", true)]
+    [InlineData("/data/f", "1", true)]
+    [InlineData("of", "of/1", true)]
+    public async Task A_job_outside_the_source_and_its_folders_counts_only_as_another(string source, string name, bool isOther)
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartIdleAsync();
-        await SendAsync(cluster, "/data/f", name, "iterations=5");
+        await SendAsync(cluster, source, name, "iterations=5");
 
-        Assert.Equal(isListed ? 1 : 0, (await ListAsync(cluster)).Count);
+        EarlierRun.RunLookup lookup = await ListAsync(cluster);
+
+        Assert.Equal((isOther, isOther ? 0 : 1), (lookup.HasOthers, lookup.Runs.Count));
     }
 
     [Fact]
@@ -50,14 +50,14 @@ public sealed class EarlierRunTests
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartIdleAsync();
-        Assert.Empty(await ListAsync(cluster));
+        Assert.Empty((await ListAsync(cluster)).Runs);
         await SendAsync(cluster, "f", "f/1", "iterations=5");
         await SendAsync(cluster, "f", "f/1", "iterations=6", replaces: true);
-        Assert.Equal("6", Assert.Single(await ListAsync(cluster)).Iterations);
+        Assert.Equal("6", Assert.Single((await ListAsync(cluster)).Runs).Iterations);
 
         await cluster.RequestAsync(HttpMethod.Delete, 0, "/batches/mine", ApiJson.Default.Done);
 
-        Assert.Empty(await ListAsync(cluster));
+        Assert.Empty((await ListAsync(cluster)).Runs);
     }
 
     /// <summary>Sends a run of one file to the batch "mine".</summary>
@@ -74,6 +74,6 @@ public sealed class EarlierRunTests
         await cluster.RequestAsync(HttpMethod.Delete, 0, $"/senders?{query}", ApiJson.Default.RunView);
     }
 
-    private static Task<List<EarlierRun>> ListAsync(ClusterUnderTest cluster) => cluster.RequestAsync(
-        HttpMethod.Get, 0, "/dashboard/runs?batch=mine&source=f&folders=g/f&entries=a.txt/sub", ApiJson.Default.ListEarlierRun);
+    private static Task<EarlierRun.RunLookup> ListAsync(ClusterUnderTest cluster) => cluster.RequestAsync(
+        HttpMethod.Get, 0, "/dashboard/runs?batch=mine&source=f&folders=g/f", ApiJson.Default.RunLookup);
 }

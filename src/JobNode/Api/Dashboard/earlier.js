@@ -17,12 +17,14 @@ import { readAnonymousName } from "./token.js";
  * @property {boolean} [isGone] whether the batch no longer lists it
  */
 
+/** @typedef {{ run?: EarlierRun, hasOthers?: boolean }} RunLookup what a batch lists of the caller's jobs; see EarlierRun.cs */
+
 const maxBatches = 10; // per source
-const maxNames = 10; // of folders and their entries, that the cluster is asked about in a URL
+const maxFolders = 10; // that the cluster is asked about, in a URL
 const replaces = "In its batch, a folder replaces an earlier one with the same name and settings.";
 
-/** The names of the folders and loose files, or at depth 1, of the folders' entries. @param {import("./run.js").Item[]} files */
-export const rootsOf = (files, depth = 0) => [...new Set(files.map(file => file.path.split("/")[depth]))];
+/** The names of the folders and loose files. @param {import("./run.js").Item[]} files */
+export const rootsOf = files => [...new Set(files.map(file => file.path.split("/")[0]))];
 
 /**
  * The source of these files, and then that of each folder among them, which may be sent alone or with others next time. Loose
@@ -54,23 +56,22 @@ const runsOf = source => {
 export const findRun = (sources, batch) => sources.flatMap(runsOf).find(run => batch === undefined || run.fields.batch === batch);
 
 /**
- * The caller's last run of this source in a batch, or else of another source with the folders of these files. There is none as
- * long as the batch lists the run that this browser remembers.
- * @param {string} source @param {import("./run.js").Item[]} files @param {string} batch @param {EarlierRun | undefined} known
- * @returns {Promise<EarlierRun | undefined>}
+ * The caller's last run of this source in a batch, or else of another source with one of these folders. There is none as long as
+ * the batch lists the run that this browser remembers.
+ * @param {string} source @param {string[]} folders @param {string} batch @param {EarlierRun | undefined} known
+ * @returns {Promise<RunLookup>}
  */
-export const readRun = async (source, files, batch, known) => {
-  const [folders, entries] = [0, 1].map(depth => rootsOf(files, depth).slice(0, maxNames).map(escapePath).join("/"));
-  const query = new URLSearchParams({ batch, source, folders, entries });
-  /** @type {(import("./common.js").Job & { isSameSource: boolean })[]} only the settings; see EarlierRun.cs */
-  const listed = JSON.parse(await request("GET", `dashboard/runs?${query}`));
+export const lookUp = async (source, folders, batch, known) => {
+  const query = new URLSearchParams({ batch, source, folders: folders.slice(0, maxFolders).map(escapePath).join("/") });
+  /** @type {{ runs: (import("./common.js").Job & { isSameSource: boolean })[], hasOthers: boolean }} runs have only settings */
+  const { runs, hasOthers } = JSON.parse(await request("GET", `dashboard/runs?${query}`));
   const isKnown = known
-    && listed.some(run => run.isSameSource === (known.source === source) && isSame(fieldsOf(run), known.fields));
-  const [run] = listed;
-  if (isKnown) return undefined;
+    && runs.some(run => run.isSameSource === (known.source === source) && isSame(fieldsOf(run), known.fields));
+  const [run] = runs;
+  if (isKnown) return { hasOthers };
   // Without a token, the caller is its address. If that has changed, the answer says nothing about the remembered run.
-  if (!run) return known?.client === caller.name ? { ...known, isGone: true } : undefined;
-  return { source: run.isSameSource ? source : "", fields: fieldsOf({ ...run, batch }), isComplete: true };
+  if (!run) return { run: known?.client === caller.name ? { ...known, isGone: true } : undefined, hasOthers };
+  return { run: { source: run.isSameSource ? source : "", fields: fieldsOf({ ...run, batch }), isComplete: true }, hasOthers };
 };
 
 /** @param {Fields} one @param {Fields} other */
@@ -119,7 +120,7 @@ const findDifference = (earlier, source, fields) => {
 /**
  * Says what a run would do to the jobs that its files already have.
  * @param {string[]} sources see sourcesOf @param {Fields} fields @param {boolean} hasFolder
- * @param {EarlierRun | undefined} listed see readRun; it overrules what this browser remembers
+ * @param {EarlierRun | undefined} listed see lookUp; it overrules what this browser remembers
  * @returns {{ text?: string, tone?: string }}
  */
 export const compareWithEarlier = (sources, fields, hasFolder, listed) => {

@@ -2,7 +2,7 @@
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
 import { byId, delay, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
-import { compareWithEarlier, fieldsOf, findRun, readRun, rootsOf, sourcesOf } from "./earlier.js";
+import { compareWithEarlier, fieldsOf, findRun, lookUp, rootsOf, sourcesOf } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -50,7 +50,7 @@ const counts = new Map();
 let sources = [];
 /**
  * What the cluster has said about the chosen folders in the named batch.
- * @type {{ run?: import("./earlier.js").EarlierRun, error?: string, pending?: Promise<void>, isAwaited?: boolean }}
+ * @type {import("./earlier.js").RunLookup & { error?: string, pending?: Promise<void>, isAwaited?: boolean }}
  */
 let lookup = {};
 let draft = ""; // the text that the sample has taken the place of
@@ -80,7 +80,10 @@ const describeEarlierRun = () => {
   if (sources.length === 0 || replace.checked) return {};
   if (lookup.isAwaited && lookup.pending) return { text: "Looking for an earlier run …" };
   if (lookup.error) return { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" };
-  return compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup.run);
+  const note = compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup.run);
+  // The names of jobs cannot tell whether they are of this folder: the CLI may have sent it as "." or "*".
+  const others = "Your other jobs in this batch stay. Files that were sent under another path will be listed twice.";
+  return lookup.hasOthers && !note.tone ? { text: `${note.text} ${others}` } : note;
 };
 
 const inDigits = (text = "") => counts.get(text) ?? text;
@@ -97,16 +100,16 @@ const showEarlierRun = () => {
 };
 
 const lookUpRun = (delayMs = 0) => {
-  const files = chosen.filter(isInFolder), name = readFields().batch, known = findRun(sources, name);
+  const folders = rootsOf(chosen.filter(isInFolder)), name = readFields().batch, known = findRun(sources, name);
   /** @type {typeof lookup} */
   const current = {};
   lookup = current;
   // An interrupted run may have no jobs yet.
-  if (files.length === 0 || !name || sources.length === 0 || known?.isComplete === false) return;
+  if (folders.length === 0 || !name || sources.length === 0 || known?.isComplete === false) return;
   const ask = async () => {
     if (lookup !== current) return;
     try {
-      current.run = await readRun(sources[0], files, name, known);
+      Object.assign(current, await lookUp(sources[0], folders, name, known));
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;

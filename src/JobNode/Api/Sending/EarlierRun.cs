@@ -32,18 +32,16 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
 
     /// <summary>
     /// Lists the caller's runs of a source, and then those of other sources that have sent files in one of the folders, each
-    /// newest first. The entries are some of the folders' own files and subfolders. Slashes separate the names in both lists. A
-    /// run counts only while the batch lists one of its jobs that is not cancelled.
+    /// newest first. Slashes separate the folders. A run counts only while the batch lists one of its jobs that is not cancelled.
     /// </summary>
     private static async Task<JsonResponse> ListAsync(
-        HttpContext http, string? batch, string? source, string? folders, string? entries, ReplicatedJobs jobs)
+        HttpContext http, string? batch, string? source, string? folders, ReplicatedJobs jobs)
     {
         var search = new Search(
             StoredKeys.OfBatch(Query.RequireBatch(batch)),
             Caller.Of(http).Name,
             StoredKeys.OfSource(Query.ParseSource(source ?? "")),
-            ParseNames(folders),
-            ParseNames(entries));
+            [.. (folders ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(folder => $"/{folder}/")]);
         for (PageCursor? next = default(PageCursor); next is { } from;)
         {
             await http.YieldLockAsync(isFirst: from == default);
@@ -55,21 +53,24 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
             .Select(found => found.Value)
             .Distinct()
             .Take(MaxListed)];
-        return new JsonResponse(runs);
+        return new JsonResponse(new RunLookup(runs, search.HasOthers));
     }
-
-    /// <summary>Each name gets a slash on both sides, so that it matches only a whole part of a path.</summary>
-    private static string[] ParseNames(string? list) =>
-        [.. (list ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(name => $"/{name}/")];
 
     /// <summary>A run keeps only a hash of its settings, but there are few priorities to try.</summary>
     private static int FirstPriorityOf(JobRecord job, ulong settingsHash) => Enumerable.Range(0, Limits.MaxPriority + 1)
         .FirstOrDefault(priority => Run.HashSettings(job with { Priority = priority }) == settingsHash, job.Priority);
 
-    private sealed class Search(UInt128 batch, string client, ulong source, string[] folders, string[] entries)
+    /// <summary>What a batch lists of the caller's jobs.</summary>
+    /// <param name="Runs">Those of the source or its folders.</param>
+    /// <param name="HasOthers">Whether it lists jobs that are neither of the source nor in its folders.</param>
+    internal sealed record RunLookup(IReadOnlyList<EarlierRun> Runs, bool HasOthers);
+
+    private sealed class Search(UInt128 batch, string client, ulong source, string[] folders)
     {
         /// <summary>The runs by number. The jobs without a run count as run 0.</summary>
         public Dictionary<ulong, EarlierRun> Found { get; } = [];
+
+        public bool HasOthers { get; private set; }
 
         public PageCursor? ReadPage(JobTables tables, PageCursor from)
         {
@@ -80,7 +81,11 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
                 RunSlot slot = tables.Labels.RunOf(job.Id);
                 Run run = slot.Exists ? tables.Runs[slot] : default;
                 bool isSameSource = run.SourceKey == source;
-                if (!Found.ContainsKey(run.Number) && (isSameSource || IsInFolder(tables.Labels.NameOf(job.Id))))
+                if (!isSameSource && !IsInFolder(tables.Labels.NameOf(job.Id)))
+                {
+                    HasOthers = true;
+                }
+                else if (!Found.ContainsKey(run.Number))
                 {
                     int priority = FirstPriorityOf(job, run.SettingsHash);
                     string hash = HashFunction.NameOf(job.Function);
@@ -91,13 +96,7 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
             return next;
         }
 
-        /// <summary>
-        /// The CLI names a file by its path as typed. So the folder may be at any depth, or missing, if it was sent as . or *.
-        /// </summary>
-        private bool IsInFolder(string name)
-        {
-            string path = name.StartsWith("./", StringComparison.Ordinal) ? name[1..] : $"/{name}", withSlash = $"{path}/";
-            return folders.Any(path.Contains) || entries.Any(entry => withSlash.StartsWith(entry, StringComparison.Ordinal));
-        }
+        /// <summary>The CLI names a file by its path as typed, so the folder may be at any depth.</summary>
+        private bool IsInFolder(string name) => folders.Any($"/{name}".Contains);
     }
 }
