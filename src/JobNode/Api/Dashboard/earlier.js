@@ -120,16 +120,20 @@ const findDifference = (earlier, source, fields) => {
 /**
  * Says what a run would do to the jobs that its files already have.
  * @param {string[]} sources see sourcesOf @param {Fields} fields @param {boolean} hasFolder
- * @param {EarlierRun | undefined} listed see lookUp; it overrules what this browser remembers
+ * @param {RunLookup} lookup its run overrules what this browser remembers
  * @returns {{ text?: string, tone?: string }}
  */
-export const compareWithEarlier = (sources, fields, hasFolder, listed) => {
+export const compareWithEarlier = (sources, fields, hasFolder, { run: listed, hasOthers }) => {
   if (listed?.isGone) return { text: "The batch no longer lists the earlier run. Check the settings before you send it again." };
   const runs = listed ? [listed] : sources.map(source => findRun([source], fields.batch) ?? findRun([source]));
   const difference = runs.map(run => findDifference(run, sources[0], fields)).find(Boolean), earlier = runs.find(Boolean);
   if (difference) return { text: difference, tone: "wait" };
   if (!earlier && readAnonymousName() && sources.some(source => localStorage.getItem(keyOf(source, "")))) {
     return { text: "The earlier run was sent without a token, so both sets of jobs will stay.", tone: "wait" };
+  }
+  // The names of jobs cannot tell whether they are of this folder: the CLI may have sent it as "." or "*".
+  if (!earlier && hasOthers) {
+    return { text: "Your other jobs in this batch stay. If they are of this folder, tick “Replace”, or files are listed twice." };
   }
   if (!earlier) return hasFolder && fields.batch !== "" ? { text: replaces } : {};
   const replacement = earlier.source === sources[0] ? replaces : "That run had other folders, so its jobs stay in the list.";

@@ -80,10 +80,7 @@ const describeEarlierRun = () => {
   if (sources.length === 0 || replace.checked) return {};
   if (lookup.isAwaited && lookup.pending) return { text: "Looking for an earlier run …" };
   if (lookup.error) return { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" };
-  const note = compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup.run);
-  // The names of jobs cannot tell whether they are of this folder: the CLI may have sent it as "." or "*".
-  const others = "Your other jobs in this batch stay. Files that were sent under another path will be listed twice.";
-  return lookup.hasOthers && !note.tone ? { text: `${note.text} ${others}` } : note;
+  return compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup);
 };
 
 const inDigits = (text = "") => counts.get(text) ?? text;
