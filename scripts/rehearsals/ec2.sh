@@ -187,7 +187,6 @@ play_growth() {
     iterations=$(($(count_iterations) - iterations))
     [ $iterations -le $((size * 220)) ] || fail "200 jobs of $size iterations took $iterations"
     for _ in {1..5}; do let_a_minute_pass; done
-    stop_terminated
     until_true workers_are_gone
     have_signaled 4 || fail "a worker signaled for the core nodes"
     until_true events_are_complete
@@ -217,7 +216,11 @@ count_iterations() {
 wants_two_workers() { [ "$(jobnode status --json | sed 's/.*"nodesWanted":\([0-9]*\).*/\1/')" -ge 5 ]; }
 workers_are_busy() { [ "$(jobnode status --json | grep -o '"role":"worker"[^}]*"lanesBusy":[1-9]' | wc -l)" = 2 ]; }
 events_are_complete() { [ "$(jobnode events | grep -c 'no longer a member')" -ge 3 ]; }
-workers_are_gone() { [[ $(jobnode status --json) != *'"role":"worker"'* ]]; }
+# The mock does not stop a terminated instance's host, and the group may shrink at a later run of the timer.
+workers_are_gone() {
+    stop_terminated
+    [[ $(jobnode status --json) != *'"role":"worker"'* ]]
+}
 
 # Enables TLS and tokens on an open cluster, which must keep its results.
 play_open() {
