@@ -186,7 +186,9 @@ play_growth() {
     until_true all_done 220
     iterations=$(($(count_iterations) - iterations))
     [ $iterations -le $((size * 220)) ] || fail "200 jobs of $size iterations took $iterations"
+    until_true wants_no_workers
     for _ in {1..5}; do let_a_minute_pass; done
+    stop_terminated
     until_true workers_are_gone
     have_signaled 4 || fail "a worker signaled for the core nodes"
     until_true events_are_complete
@@ -205,22 +207,25 @@ terminate_last() {
 }
 
 # A start would only join a run that the timer has begun, and that may have read the status too early.
+# systemd refuses a sixth start within ten seconds, unless reset-failed clears its count.
 let_a_minute_pass() {
-    for id in "${!launched[@]}"; do inside "$id" systemctl restart jobnode-publish 2>/dev/null || true; done
+    for id in "${!launched[@]}"; do
+        [ -z "${stopped[$id]:-}" ] || continue
+        inside "$id" systemctl reset-failed jobnode-publish
+        inside "$id" systemctl restart jobnode-publish
+    done
 }
 count_iterations() {
     for id in "${!launched[@]}"; do
         inside "$id" curl -fsS http://127.0.0.1:5000/metrics 2>/dev/null || true
     done | awk '/^jobnode_iterations_total/ { sum += $2 } END { printf "%.0f", sum }'
 }
-wants_two_workers() { [ "$(jobnode status --json | sed 's/.*"nodesWanted":\([0-9]*\).*/\1/')" -ge 5 ]; }
+nodes_wanted() { jobnode status --json | sed 's/.*"nodesWanted":\([0-9]*\).*/\1/'; }
+wants_two_workers() { [ "$(nodes_wanted)" -ge 5 ]; }
+wants_no_workers() { [ "$(nodes_wanted)" -le 3 ]; }
 workers_are_busy() { [ "$(jobnode status --json | grep -o '"role":"worker"[^}]*"lanesBusy":[1-9]' | wc -l)" = 2 ]; }
 events_are_complete() { [ "$(jobnode events | grep -c 'no longer a member')" -ge 3 ]; }
-# The mock does not stop a terminated instance's host, and the group may shrink at a later run of the timer.
-workers_are_gone() {
-    stop_terminated
-    [[ $(jobnode status --json) != *'"role":"worker"'* ]]
-}
+workers_are_gone() { [[ $(jobnode status --json) != *'"role":"worker"'* ]]; }
 
 # Enables TLS and tokens on an open cluster, which must keep its results.
 play_open() {
