@@ -4,7 +4,6 @@ import { caller, request } from "./api.js";
 import { hashTitleOf } from "./functions.js";
 import { escapePath, sourceOf } from "./names.js";
 import { isInFolder } from "./run.js";
-import { readAnonymousName } from "./token.js";
 
 /**
  * @typedef {Record<string, string>} Fields as in a request
@@ -17,7 +16,12 @@ import { readAnonymousName } from "./token.js";
  * @property {boolean} [isGone] whether the batch no longer lists it
  */
 
-/** @typedef {{ run?: EarlierRun, hasOthers?: boolean }} RunLookup what a batch lists of the caller's jobs; see EarlierRun.cs */
+/**
+ * @typedef {object} RunLookup what a batch lists of the caller's jobs; see EarlierRun.cs
+ * @property {EarlierRun} [run] overrules what this browser remembers
+ * @property {EarlierRun[]} [listed] all runs of the source or its folders
+ * @property {boolean} [hasOthers]
+ */
 
 const maxBatches = 10; // per source
 const maxFolders = 10; // that the cluster is asked about, in a URL
@@ -56,22 +60,22 @@ const runsOf = source => {
 export const findRun = (sources, batch) => sources.flatMap(runsOf).find(run => batch === undefined || run.fields.batch === batch);
 
 /**
- * The caller's last run of this source in a batch, or else of another source with one of these folders. There is none as long as
- * the batch lists the run that this browser remembers.
+ * Asks for the caller's runs of this source in a batch, and for those of other sources with one of these folders. The remembered
+ * run stands as long as the batch lists it, or if it was interrupted, since it may have no jobs yet.
  * @param {string} source @param {string[]} folders @param {string} batch @param {EarlierRun | undefined} known
  * @returns {Promise<RunLookup>}
  */
-export const lookUp = async (source, folders, batch, known) => {
+export const fetchRuns = async (source, folders, batch, known) => {
   const query = new URLSearchParams({ batch, source, folders: folders.slice(0, maxFolders).map(escapePath).join("/") });
   /** @type {{ runs: (import("./common.js").Job & { isSameSource: boolean })[], hasOthers: boolean }} runs have only settings */
   const { runs, hasOthers } = JSON.parse(await request("GET", `dashboard/runs?${query}`));
-  const isKnown = known
-    && runs.some(run => run.isSameSource === (known.source === source) && isSame(fieldsOf(run), known.fields));
-  const [run] = runs;
-  if (isKnown) return { hasOthers };
+  const listed = runs
+    .map(run => ({ source: run.isSameSource ? source : "", fields: fieldsOf({ ...run, batch }), isComplete: true }));
+  const stands = known && (!known.isComplete
+    || runs.some(run => run.isSameSource === (known.source === source) && isSame(fieldsOf(run), known.fields)));
   // Without a token, the caller is its address. If that has changed, the answer says nothing about the remembered run.
-  if (!run) return { run: known?.client === caller.name ? { ...known, isGone: true } : undefined, hasOthers };
-  return { run: { source: run.isSameSource ? source : "", fields: fieldsOf({ ...run, batch }), isComplete: true }, hasOthers };
+  const gone = known?.client === caller.name ? { ...known, isGone: true } : undefined;
+  return { run: stands ? undefined : listed[0] ?? gone, listed, hasOthers };
 };
 
 /** @param {Fields} one @param {Fields} other */
@@ -119,21 +123,21 @@ const findDifference = (earlier, source, fields) => {
 
 /**
  * Says what a run would do to the jobs that its files already have.
- * @param {string[]} sources see sourcesOf @param {Fields} fields @param {boolean} hasFolder
- * @param {RunLookup} lookup its run overrules what this browser remembers
+ * @param {string[]} sources see sourcesOf @param {Fields} fields @param {boolean} hasFolder @param {RunLookup} lookup
  * @returns {{ text?: string, tone?: string }}
  */
-export const compareWithEarlier = (sources, fields, hasFolder, { run: listed, hasOthers }) => {
-  if (listed?.isGone) return { text: "The batch no longer lists the earlier run. Check the settings before you send it again." };
-  const runs = listed ? [listed] : sources.map(source => findRun([source], fields.batch) ?? findRun([source]));
+export const compareWithEarlier = (sources, fields, hasFolder, { run: found, listed = [], hasOthers }) => {
+  if (found?.isGone) return { text: "The batch no longer lists the earlier run. Check the settings before you send it again." };
+  const last = found ? [found] : sources.map(source => findRun([source], fields.batch) ?? findRun([source]));
+  const runs = [...last, ...listed.filter(run => !isSame(run.fields, fields))];
   const difference = runs.map(run => findDifference(run, sources[0], fields)).find(Boolean), earlier = runs.find(Boolean);
   if (difference) return { text: difference, tone: "wait" };
-  if (!earlier && readAnonymousName() && sources.some(source => localStorage.getItem(keyOf(source, "")))) {
+  if (!earlier && sources.some(source => localStorage.getItem(keyOf(source, "")))) {
     return { text: "The earlier run was sent without a token, so both sets of jobs will stay.", tone: "wait" };
   }
   // The names of jobs cannot tell whether they are of this folder: the CLI may have sent it as "." or "*".
   if (!earlier && hasOthers) {
-    return { text: "Your other jobs in this batch stay. If they are of this folder, tick “Replace”, or files are listed twice." };
+    return { text: "Your other jobs in this batch stay. If all are of this folder, tick “Replace”, or files are listed twice." };
   }
   if (!earlier) return hasFolder && fields.batch !== "" ? { text: replaces } : {};
   const replacement = earlier.source === sources[0] ? replaces : "That run had other folders, so its jobs stay in the list.";

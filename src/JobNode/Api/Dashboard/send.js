@@ -2,7 +2,7 @@
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
 import { byId, delay, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
-import { compareWithEarlier, fieldsOf, findRun, lookUp, rootsOf, sourcesOf } from "./earlier.js";
+import { compareWithEarlier, fetchRuns, fieldsOf, findRun, rootsOf, sourcesOf } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -79,8 +79,9 @@ const readFields = () => ({
 const describeEarlierRun = () => {
   if (sources.length === 0 || replace.checked) return {};
   if (lookup.isAwaited && lookup.pending) return { text: "Looking for an earlier run …" };
-  if (lookup.error) return { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" };
-  return compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup);
+  const note = compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup);
+  if (note.tone || !lookup.error) return note;
+  return { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" };
 };
 
 const inDigits = (text = "") => counts.get(text) ?? text;
@@ -101,12 +102,11 @@ const lookUpRun = (delayMs = 0) => {
   /** @type {typeof lookup} */
   const current = {};
   lookup = current;
-  // An interrupted run may have no jobs yet.
-  if (folders.length === 0 || !name || sources.length === 0 || known?.isComplete === false) return;
+  if (folders.length === 0 || !name || sources.length === 0) return;
   const ask = async () => {
     if (lookup !== current) return;
     try {
-      Object.assign(current, await lookUp(sources[0], folders, name, known));
+      Object.assign(current, await fetchRuns(sources[0], folders, name, known));
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
@@ -291,10 +291,11 @@ form.onsubmit = async event => {
     return batch.focus();
   }
   // The lookup may yet change the settings, or bring a warning. The user must see either before anything is sent.
-  const isEarly = lookup.pending !== undefined && !replace.checked;
+  const isEarly = lookup.pending !== undefined && !replace.checked, seen = describeEarlierRun();
   if (isEarly && !await awaitLookup()) return holdBack();
   if (!await estimate()) return iterations.focus();
-  if (isEarly && (lookup.error || lookup.run) && describeEarlierRun().tone) return holdBack();
+  const note = describeEarlierRun();
+  if (isEarly && note.tone && note.text !== seen.text) return holdBack();
 
   // Other clients see a job's name, and the cluster stores it. Typed text may be the secret seed of a chain.
   const name = text === sampleText ? sampleName : textName + formatTime(Date.now());
