@@ -91,11 +91,11 @@ internal static partial class Dashboard
     private static partial Regex LayoutRegex();
 
     /// <summary>
-    /// Line breaks, and the spaces around some operators and just inside braces. So each statement must end in a semicolon, and
-    /// no string may have such a space.
+    /// Line breaks, the last semicolon or comma of a block, and the spaces around some operators and just inside braces. So each
+    /// statement must end in a semicolon, and no string may have such a space.
     /// </summary>
     [GeneratedRegex(
-        @"(?<=[;,{}(\[>])\n+|\n(?=[&|?:+.])|(?<=\{) | (?=\})| (?<operator>=>?|[=!]==) ",
+        @"[;,]\n(?=[}\])])|(?<=[;,{}(\[>])\n+|\n(?=[&|?:+.])|(?<=\{) | (?=\})| (?<operator>=>?|[=!]==) ",
         RegexOptions.ExplicitCapture,
         InputParser.RegexTimeoutMs)]
     private static partial Regex ScriptSpaceRegex();
