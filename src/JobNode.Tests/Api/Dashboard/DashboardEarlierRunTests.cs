@@ -509,7 +509,7 @@ public sealed class DashboardEarlierRunTests
         await open.DropAsync(folder.PathOf("f"));
 
         await Expect(open.Page.Locator("#earlier-run"))
-            .ToHaveTextAsync("The earlier run was sent without a token, so both sets of jobs will stay.");
+            .ToHaveTextAsync("The earlier run was sent without a token. If it is still listed, both sets of jobs will stay.");
     }
 
     [Fact]
@@ -605,7 +605,7 @@ public sealed class DashboardEarlierRunTests
         await (await search).ContinueAsync();
 
         await Expect(open.Page.Locator("#send-error")).ToContainTextAsync("Not sent yet.");
-        await Expect(note).ToContainTextAsync("had other settings (iterations 100,");
+        await Expect(note).ToContainTextAsync("also lists a run with other settings (iterations 100,");
         await Expect(open.Field("Iterations")).ToHaveValueAsync("10");
         open.AssertNoErrors();
     }
@@ -623,8 +623,32 @@ public sealed class DashboardEarlierRunTests
         await open.DropAsync(folder.PathOf("mine"));
 
         await Expect(open.Field("Iterations")).ToHaveValueAsync("10");
-        await Expect(open.Page.Locator("#earlier-run")).ToContainTextAsync("had other settings (iterations 100,");
+        ILocator note = open.Page.Locator("#earlier-run");
+        await Expect(note).ToContainTextAsync("also lists a run with other settings (iterations 100,");
+        await Expect(note).ToContainTextAsync("a folder replaces an earlier one with the same name and settings");
         open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task A_count_that_was_sent_as_typed_during_an_outage_is_the_same_as_its_digits()
+    {
+        using var folder = new UploadDirectory("f/1");
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await using OpenPage open = await Browser.OpenAsync(
+            $"{cluster.Api(0, "/")}", script: "XMLHttpRequest.prototype.send = () => {};");
+        ILocator note = open.Page.Locator("#earlier-run");
+        await open.Page.RouteAsync(url => url.Contains("dashboard/estimate"), route => route.AbortAsync());
+        await open.DropAsync(folder.PathOf("f"));
+        await open.Field("Iterations").FillAsync("2k");
+        await open.Button("Send").ClickAsync();
+        await open.Button("Stop sending f").ClickAsync();
+        await open.Page.UnrouteAllAsync();
+
+        await open.DropAsync(folder.PathOf("f"));
+
+        await Expect(open.Page.Locator("#estimate")).ToContainTextAsync("of 2,000 iterations");
+        await Expect(note).ToContainTextAsync("With these settings of the interrupted run");
     }
 
     [Fact]
@@ -667,7 +691,7 @@ public sealed class DashboardEarlierRunTests
         await open.DropAsync(folder.PathOf("f"));
 
         await Expect(open.Page.Locator("#earlier-run"))
-            .ToHaveTextAsync("The earlier run was sent without a token, so both sets of jobs will stay.");
+            .ToHaveTextAsync("The earlier run was sent without a token. If it is still listed, both sets of jobs will stay.");
     }
 
     [Fact]

@@ -78,8 +78,13 @@ export const fetchRuns = async (source, folders, batch, known) => {
   return { run: stands ? undefined : listed[0] ?? gone, listed, hasOthers };
 };
 
-/** @param {Fields} one @param {Fields} other */
-const isSame = (one, other) => ["iterations", "hash", "priority", "proof"].every(name => one[name] === other[name]);
+/** The counts that the node has read, in digits, by their text, such as "1M". @type {Map<string, string>} */
+export const counts = new Map();
+export const inDigits = (text = "") => counts.get(text) ?? text;
+
+/** A run that was sent during an outage has its count as typed. @param {Fields} one @param {Fields} other */
+const isSame = (one, other) => inDigits(one.iterations) === inDigits(other.iterations)
+  && ["hash", "priority", "proof"].every(name => one[name] === other[name]);
 
 /** A job's settings. @param {import("./common.js").Job} job @returns {Fields} */
 export const fieldsOf = ({ iterations, hash, priority, batch, proof }) =>
@@ -128,12 +133,11 @@ const findDifference = (earlier, source, fields) => {
  */
 export const compareWithEarlier = (sources, fields, hasFolder, { run: found, listed = [], hasOthers }) => {
   if (found?.isGone) return { text: "The batch no longer lists the earlier run. Check the settings before you send it again." };
-  const last = found ? [found] : sources.map(source => findRun([source], fields.batch) ?? findRun([source]));
-  const runs = [...last, ...listed.filter(run => !isSame(run.fields, fields))];
+  const runs = found ? [found] : sources.map(source => findRun([source], fields.batch) ?? findRun([source]));
   const difference = runs.map(run => findDifference(run, sources[0], fields)).find(Boolean), earlier = runs.find(Boolean);
   if (difference) return { text: difference, tone: "wait" };
   if (!earlier && sources.some(source => localStorage.getItem(keyOf(source, "")))) {
-    return { text: "The earlier run was sent without a token, so both sets of jobs will stay.", tone: "wait" };
+    return { text: "The earlier run was sent without a token. If it is still listed, both sets of jobs will stay.", tone: "wait" };
   }
   // The names of jobs cannot tell whether they are of this folder: the CLI may have sent it as "." or "*".
   if (!earlier && hasOthers) {
@@ -143,5 +147,9 @@ export const compareWithEarlier = (sources, fields, hasFolder, { run: found, lis
   const replacement = earlier.source === sources[0] ? replaces : "That run had other folders, so its jobs stay in the list.";
   const text = `With these settings of the ${earlier.isComplete ? "earlier" : "interrupted"} run, unchanged files keep their jobs`
     + ", unless those were cancelled or have expired.";
-  return { text: fields.batch && earlier.isComplete ? `${text} ${replacement}` : text };
+  const note = fields.batch && earlier.isComplete ? `${text} ${replacement}` : text;
+  const other = listed.find(run => !isSame(run.fields, fields));
+  if (!other) return { text: note };
+  const warning = `The batch also lists a run with other settings (${describeSettings(other.fields)})`;
+  return { text: `${warning}. If that is complete, both sets of jobs will stay. ${note}`, tone: "wait" };
 };

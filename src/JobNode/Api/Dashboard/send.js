@@ -2,7 +2,7 @@
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
 import { byId, delay, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
-import { compareWithEarlier, fetchRuns, fieldsOf, findRun, rootsOf, sourcesOf } from "./earlier.js";
+import { compareWithEarlier, counts, fetchRuns, fieldsOf, findRun, inDigits, rootsOf, sourcesOf } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
 import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
@@ -44,8 +44,6 @@ let offered;
 let generation = 0, typing = 0;
 /** The node's answer about the present settings; null until it has one. @type {Estimate | null} */
 let answer = null;
-/** The counts that the node has read, in digits, by their text, such as "1M". @type {Map<string, string>} */
-const counts = new Map();
 /** Of the chosen files, if an earlier run may have sent them. @type {string[]} */
 let sources = [];
 /**
@@ -83,8 +81,6 @@ const describeEarlierRun = () => {
   if (note.tone || !lookup.error) return note;
   return { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" };
 };
-
-const inDigits = (text = "") => counts.get(text) ?? text;
 
 /** Whether an earlier run's settings have taken the place of the user's own. */
 const hasSwitched = () => offered !== undefined
