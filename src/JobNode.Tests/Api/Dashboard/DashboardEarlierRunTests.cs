@@ -1,5 +1,4 @@
 using JobNode.Api;
-using JobNode.Client.Api;
 using JobNode.Tests.Api.Sending;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
