@@ -15,6 +15,9 @@ internal static class Browser
     /// <summary>Generous, so that a busy machine does not cause failures. Only a failing test waits this long.</summary>
     public const int TimeoutMs = 120_000;
 
+    /// <summary>A page script under which no upload is ever sent or answered.</summary>
+    public const string StallUploads = "XMLHttpRequest.prototype.send = () => {};";
+
     /// <summary>Playwright's driver closes it when this process exits.</summary>
     private static readonly Lazy<Task<IBrowser>> s_chromium = new(LaunchAsync);
 

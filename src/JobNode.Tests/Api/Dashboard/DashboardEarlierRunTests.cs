@@ -310,7 +310,7 @@ public sealed class DashboardEarlierRunTests
     {
         using var folder = new UploadDirectory("f/1");
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await Browser.OpenAsync(node.Url, script: "XMLHttpRequest.prototype.send = () => {};");
+        await using OpenPage open = await Browser.OpenAsync(node.Url, script: Browser.StallUploads);
         await open.DropAsync(folder.PathOf("f"));
         await open.Field("Iterations").FillAsync("5");
         await open.Button("Send").ClickAsync();
@@ -560,8 +560,7 @@ public sealed class DashboardEarlierRunTests
         using var folder = new UploadDirectory("f/1");
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartIdleAsync();
-        await using OpenPage open = await Browser.OpenAsync(
-            $"{cluster.Api(0, "/")}", script: "XMLHttpRequest.prototype.send = () => {};");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}", script: Browser.StallUploads);
         await open.DropAsync(folder.PathOf("f"));
         await open.Field("Iterations").FillAsync("5");
         await open.Page.Locator("#replace").CheckAsync();
@@ -588,8 +587,7 @@ public sealed class DashboardEarlierRunTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartIdleAsync();
         await SendToBatchAsync(cluster, folder, "mine", "100");
-        await using OpenPage open = await Browser.OpenAsync(
-            $"{cluster.Api(0, "/")}", script: "XMLHttpRequest.prototype.send = () => {};");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}", script: Browser.StallUploads);
         ILocator note = open.Page.Locator("#earlier-run");
         await open.DropAsync(folder.PathOf("mine"));
         await open.Field("Iterations").FillAsync("10");
@@ -634,8 +632,7 @@ public sealed class DashboardEarlierRunTests
         using var folder = new UploadDirectory("f/1");
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartIdleAsync();
-        await using OpenPage open = await Browser.OpenAsync(
-            $"{cluster.Api(0, "/")}", script: "XMLHttpRequest.prototype.send = () => {};");
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}", script: Browser.StallUploads);
         ILocator note = open.Page.Locator("#earlier-run");
         await open.Page.RouteAsync(url => url.Contains("dashboard/estimate"), route => route.AbortAsync());
         await open.DropAsync(folder.PathOf("f"));
@@ -698,7 +695,7 @@ public sealed class DashboardEarlierRunTests
     {
         using var folder = new UploadDirectory("f/1", "g/1");
         await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await Browser.OpenAsync(node.Url, script: "XMLHttpRequest.prototype.send = () => {};");
+        await using OpenPage open = await Browser.OpenAsync(node.Url, script: Browser.StallUploads);
         ILocator note = open.Page.Locator("#earlier-run");
         await open.DropAsync(folder.PathOf("f"), folder.PathOf("g"));
         await open.Page.Locator("#replace").CheckAsync();

@@ -128,8 +128,7 @@ public sealed class DashboardInvitationTests
     {
         using var folder = new UploadDirectory("f/1");
         await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
-        await using OpenPage open = await Browser.OpenAsync(
-            $"https://{cluster.ApiOf(0)}/", script: "XMLHttpRequest.prototype.send = () => {};");
+        await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/", script: Browser.StallUploads);
         var questions = new ConcurrentQueue<string>();
         open.Page.Dialog += async (_, dialog) =>
         {
@@ -161,7 +160,7 @@ public sealed class DashboardInvitationTests
         await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
         await using OpenPage open = await Browser.OpenAsync(
             $"https://{cluster.ApiOf(0)}/",
-            script: $"XMLHttpRequest.prototype.send = () => {{}}; confirm = () => true; {PatientWithTabs}");
+            script: $"{Browser.StallUploads} confirm = () => true; {PatientWithTabs}");
         await open.Page.GetByLabel("Stay signed in").CheckAsync();
         await PasteAsync(open, await cluster.SucceedAsync(command));
         await open.DropAsync(folder.PathOf("f"));
