@@ -285,6 +285,17 @@ public sealed class FolderRunTests : IAsyncLifetime
         Assert.Matches("^\\w+  .*/a\n\\w+  .*/e\n$", (await RunAsync("results -b b")).Output);
     }
 
+    [Theory]
+    [InlineData(".")]
+    [InlineData("./")]
+    [InlineData("deep/..")]
+    public async Task A_pattern_for_hidden_files_does_not_match_the_dots_that_name_a_folder(string spelling)
+    {
+        Write("a", ".hidden");
+        CliRun run = await RunAsync($"enqueue {Folder}/{spelling} -i 1 --wait --exclude .*");
+        Assert.Matches("^\\w+  .*/a\n$", run.Output);
+    }
+
     [Fact]
     public async Task An_incomplete_list_is_not_pulled()
     {

@@ -302,13 +302,13 @@ internal sealed class InputFiles
         return matching.Length > 0;
     }
 
-    /// <summary>A pattern with a slash must match the whole path, and any other only the name.</summary>
+    /// <summary>A pattern with a slash must match the whole path, and any other only the name. . and .. are no names.</summary>
     private static bool Matches(string pattern, string path)
     {
         // The matcher would take a backslash for an escape.
         ReadOnlySpan<char> expression = pattern.Replace(@"\", @"\\", StringComparison.Ordinal).AsSpan().TrimEnd('/');
         ReadOnlySpan<char> subject = expression.Contains('/') ? path : path.AsSpan(path.LastIndexOf('/') + 1);
-        return FileSystemName.MatchesSimpleExpression(expression, subject, ignoreCase: false);
+        return subject is not ("." or "..") && FileSystemName.MatchesSimpleExpression(expression, subject, ignoreCase: false);
     }
 
     private void DescribeProofs()
