@@ -5,8 +5,9 @@
 x86_64_types=({c8a,c7a,m8a,m7a,c8i,c7i,c7i-flex,c6i,m7i,m7i-flex,m6i,c6a,c5}.large {c8a,c7a}.medium)
 arm64_types=({c8g,c7g,m8g,m7g,c6g,m6g}.large {c8g,c7g,c6g}.medium)
 burstable_types=(t3.small t4g.small t2.small)
-# The vCPU quotas of the standard instance families.
+# The vCPU quotas of the standard instance families. All others have their own, even dl, hpc, inf, mac and trn.
 on_demand_quota=L-1216C47A spot_quota=L-34B43A08
+standard_families='^([acdhimrtz]|im|is)[0-9]'
 stock_image=/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-
 
 # package_for PROCESSOR: prints the package's path. 'make dist' moves packages to artifacts/dist.
@@ -77,8 +78,12 @@ read_offers() {
             --query "InstanceTypes[].[$fields]" | awk -v plan="$plan" 'plan == "" || $3 == "True"')
 }
 
-# cpus_of TYPE PROCESSOR: prints nothing unless the account may launch the type, and it has that processor.
-cpus_of() { awk -v type="$1" -v processor="$2" '$1 == type && index($4, processor) { print $2 }' <<<"$catalog"; }
+# cpus_of TYPE PROCESSOR: prints the vCPUs that the type takes of the standard quotas, which is 0 for other families. Prints
+# nothing unless the account may launch the type, and it has that processor.
+cpus_of() {
+    awk -v type="$1" -v processor="$2" -v standard="$standard_families" \
+        '$1 == type && index($4, processor) { print (type ~ standard ? $2 : 0) }' <<<"$catalog"
+}
 
 # subnets_for TYPE: prints one subnet in each zone that offers the type.
 subnets_for() {
@@ -97,14 +102,15 @@ types_for() {
     if [ "$1" = arm64 ]; then printf '%s:arm64\n' "${arm64_types[@]}"; else printf '%s:x86_64\n' "${x86_64_types[@]}"; fi
 }
 
-# read_quota CODE CONDITION GROUP: sets $limit, and $used to the vCPUs of the matching instances outside that group.
+# read_quota CODE CONDITION GROUP: sets $limit, and $used to the vCPUs of the matching standard instances outside that group.
 read_quota() {
+    local fields="InstanceType, CpuOptions.CoreCount, CpuOptions.ThreadsPerCore"
     limit=$(run aws service-quotas get-service-quota --service-code ec2 --quota-code "$1" --query Quota.Value \
         --output text 2>/dev/null) || limit=1000000
     limit=${limit%.*}
     used=$(run aws ec2 describe-instances --filters Name=instance-state-name,Values=pending,running --output text \
-        --query "Reservations[].Instances[?$2 && !(Tags[?Value=='$stack-$3'])][].CpuOptions.[CoreCount, ThreadsPerCore]" |
-        awk '{ sum += $1 * $2 } END { print sum + 0 }')
+        --query "Reservations[].Instances[?$2 && !(Tags[?Value=='$stack-$3'])][].[$fields]" |
+        awk -v standard="$standard_families" '$1 ~ standard { sum += $2 * $3 } END { print sum + 0 }')
 }
 
 # choose_core_type: sets CoreInstanceType and SubnetIds, and may change $processor to $fallback. Picks the best type that three
@@ -155,7 +161,7 @@ choose_core_type() {
         "$arm$(quota_remedy $on_demand_quota $((used + nodes * least)))"
 }
 
-# Only warns, because $used is an upper bound: it includes instances that count against other quotas, such as those with GPUs.
+# Only warns: if EC2 refuses the extra node, the update merely rolls back.
 check_room_for_extra_node() {
     local cpus needed limit used
     read_offers 2>/dev/null && read_quota $on_demand_quota "InstanceLifecycle!='spot'" core 2>/dev/null || return 0

@@ -87,9 +87,9 @@ public sealed class Ec2Tests : IDisposable
                 *"scaling-activities --auto-scaling-group-name jobnode-${GROUP:-core} --include-deleted-groups"*)
                     printf '%s\n' "${LAUNCH:-}" "${LAUNCH:-}" ;;
                 *describe-instance-types*) printf '%s\n' {c8a,c7a}".large 2 False x86_64" "c7a.medium 1 False x86_64" \
-                    "m7i-flex.large 2 True x86_64" "c8g.large 2 False arm64" ;;
+                    "m7i-flex.large 2 True x86_64" "c8g.large 2 False arm64" "g5.xlarge 4 False x86_64" ;;
                 *describe-instance-type-offerings*)
-                    printf '%s\n' "c8a.large a" "c8a.large b" {c7a.large,c7a.medium,m7i-flex.large,c8g.large}\ {a,b,c} ;;
+                    printf '%s\n' "c8a.large a" "c8a.large b" {c7a.large,c7a.medium,m7i-flex.large,c8g.large,g5.xlarge}\ {a,b,c} ;;
                 *get-parameters*ami-amazon*) echo ami-0e3 ;;
                 *get-parameters*ca-key.pem*) cat "$HOME/ca-key.pem" 2>/dev/null || true ;;
                 *get-parameters*) [ -z "${SECRETS:-}" ] || echo "$*" | grep -o '/jobnode/[^ ]*' ;;
@@ -127,7 +127,7 @@ public sealed class Ec2Tests : IDisposable
                     tr ' ' '\t' <<<"$STACK_HAS" ;;
                 *"get-parameter --name"*api-tokens*) cat "$HOME/api-tokens" ;;
                 *"=='spot' && !(Tags[?Value=='jobnode-workers'])"*CpuOptions*) echo "${OTHER_SPOT:-}" ;;
-                *CpuOptions*) ;;
+                *CpuOptions*) for type in ${OTHER_TYPES:-}; do echo "$type 1 2"; done ;;
                 *describe-instances*)
                     [[ -z ${DEPARTING:-} || $* = *instance-id,Values=i-1,i-2* ]] || echo i-0 $DEPARTING $DEPARTING $DEPARTING
                     for n in 1 2; do echo i-$n 203.0.113.$n ec2-$n.eu-central-1.compute.amazonaws.com 203.0.113.$n; done ;;
@@ -450,6 +450,18 @@ public sealed class Ec2Tests : IDisposable
         Shell run = await RunAsync(". deploy/lib/replacement.sh; echo PackageSha256 ${node_parameters[*]}");
 
         Assert.Equal(used.Append("SubnetIds").Order(), run.Output.Trim().Split(' ').Order());
+    }
+
+    [Theory]
+    [InlineData("OTHER_TYPES=$(echo {g5,p4d,vt1,f2,x2idn,u-6tb1,u7i-8tb,dl1,hpc7a,inf2,trn1,mac2}.large) deploy/deploy.sh")]
+    [InlineData("OTHER_SPOT='g5.8xlarge 16 2' deploy/deploy.sh WorkersMin=2")]
+    [InlineData("deploy/deploy.sh CoreInstanceType=g5.xlarge WorkerInstanceTypes=g5.xlarge WorkersMin=2")]
+    public async Task Families_with_a_quota_of_their_own_do_not_count_against_the_standard_one(string command)
+    {
+        Shell run = await RunAsync($"export VCPUS=4.0; {command}");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.DoesNotContain("your quota", run.Output);
     }
 
     [Theory]
@@ -996,7 +1008,10 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("deploy/connect.sh", "there is no stack jobnode in eu-central-1")]
     [InlineData("VCPUS=2.0 deploy/deploy.sh", "your quota is 2 vCPUs, of which 0 are in use. This cluster needs 3.")]
     [InlineData("deploy/deploy.sh WorkersMin=3", "your spot quota is 5 vCPUs, of which 0 are in use. WorkersMin=3 needs 6.")]
-    [InlineData("OTHER_SPOT='1 2' deploy/deploy.sh WorkersMin=2", "of which 2 are in use. WorkersMin=2 needs 4.")]
+    [InlineData("OTHER_SPOT='c5.large 1 2' deploy/deploy.sh WorkersMin=2", "of which 2 are in use. WorkersMin=2 needs 4.")]
+    [InlineData(
+        "OTHER_TYPES=$(echo {a1,c7i-flex,d3en,h1,i4i,im4gn,is4gen,m5,r6g,t3,z1d,g5}.large) VCPUS=24.0 deploy/deploy.sh",
+        "of which 22 are in use.")]
     [InlineData($"{Deployed} deploy/deploy.sh WorkersMin=20 WorkersMax=20", "--quota-code L-34B43A08 --desired-value 40")]
     [InlineData("deploy/deploy.sh CoreInstanceType=c8a.large", "three zones that offer c8a.large")]
     [InlineData("deploy/deploy.sh KeyPrefix=team/", "'KeyPrefix=team/' is not a setting")]
