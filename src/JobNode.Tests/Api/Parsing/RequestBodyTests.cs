@@ -21,6 +21,8 @@ namespace JobNode.Tests.Api.Parsing;
 
 public sealed class RequestBodyTests(OneNode node) : IClassFixture<OneNode>
 {
+    private const string Form = "--xx\r\nContent-Disposition: form-data; name=data\r\n\r\nsunset\r\n--xx--\r\n";
+
     private static readonly NodeOptions Options = new() { DataDirectory = "" };
 
     private MemoryAllowance Allowance => node.Cluster.Get<MemoryAllowance>(0);
@@ -44,7 +46,7 @@ public sealed class RequestBodyTests(OneNode node) : IClassFixture<OneNode>
         string[] layers = steps.Split(' ');
         var body = new MemoryStream(layers.Aggregate("data"u8.ToArray(), Compress));
         HttpContext http = Request(body);
-        http.Request.Headers.ContentEncoding = string.Join(", ", layers.Select(layer => layer == "gzip" ? layer : "br"));
+        http.Request.Headers.ContentEncoding = string.Join(", ", layers.Select(EncodingOf));
         var allowance = http.RequestServices.GetRequiredService<MemoryAllowance>();
 
         await http.Request.DecodeBodyAsync(Options);
@@ -64,6 +66,72 @@ public sealed class RequestBodyTests(OneNode node) : IClassFixture<OneNode>
     public async Task A_body_that_its_decoder_rejects_is_malformed(string encoding, string hex) =>
         await OneNode.AssertProblemAsync(
             await PostAsync("/enqueue?iterations=1", Convert.FromHexString(hex), encoding), 400, "request-malformed", encoding);
+
+    [Theory]
+    [InlineData("/enqueue?iterations=1", "text/plain", "sunset")]
+    [InlineData("/enqueue?iterations=1", "application/x-www-form-urlencoded", "data=sunset")]
+    [InlineData("/enqueue?iterations=1", "multipart/form-data; boundary=xx", Form)]
+    [InlineData("/jobs?iterations=1", "multipart/form-data; boundary=xx", Form)]
+    [InlineData("/jobs?iterations=1", "application/x-ndjson", "{\"text\":\"sunset\"}\n")]
+    [InlineData("/ack", "application/json", "[]")]
+    public async Task Bytes_after_the_end_of_a_compressed_body_are_refused(string path, string type, string text)
+    {
+        foreach (string layer in (string[])["gzip", "deflate", "22"])
+        {
+            byte[] body = Compress(Encoding.UTF8.GetBytes(text), layer);
+            Assert.True((await PostAsync(path, body, EncodingOf(layer), type)).IsSuccessStatusCode);
+            await OneNode.AssertProblemAsync(
+                await PostAsync(path, [.. body, .. "more"u8], EncodingOf(layer), type), 400, "request-malformed", "follow");
+        }
+    }
+
+    [Theory]
+    [InlineData("gzip")]
+    [InlineData("deflate")]
+    [InlineData("22")]
+    [InlineData("gzip 22")]
+    [InlineData("deflate gzip")]
+    public async Task Each_layer_must_end_exactly_where_its_bytes_do_however_they_arrive(string steps)
+    {
+        string[] layers = steps.Split(' ');
+        byte[] data = [.. Enumerable.Range(0, 200_000).Select(index => (byte)(index / 30_000))];
+        byte[] inner = Compress(data, layers[0]);
+        for (int seed = 0; seed < 20; seed++)
+        {
+            Assert.Equal(data, await DecodeAsync(inner));
+            foreach (byte[] rest in (byte[][])[[0], [0x1F], [0x1F, 0x8B], "\r\n"u8.ToArray(), new byte[512]])
+            {
+                await Assert.ThrowsAsync<ProblemException>(() => DecodeAsync([.. inner, .. rest]));
+            }
+
+            await Assert.ThrowsAsync<ProblemException>(() => DecodeAsync(inner[..^1]));
+            if (layers[0] == "gzip")
+            {
+                byte[] twice = [.. data, .. data];
+                Assert.Equal(twice, await DecodeAsync([.. inner, .. Compress([], "gzip"), .. inner]));
+            }
+            else
+            {
+                await Assert.ThrowsAsync<ProblemException>(() => DecodeAsync([.. inner, .. inner]));
+            }
+
+            async Task<byte[]?> DecodeAsync(byte[] innermost)
+            {
+                byte[] body = layers.Skip(1).Aggregate(innermost, Compress);
+                HttpContext http = Request(new Trickle(body, maxBytes: 1 + (seed * seed)));
+                http.Request.Headers.ContentEncoding = string.Join(", ", layers.Select(EncodingOf));
+                await http.Request.DecodeBodyAsync(Options);
+                return await http.Request.ReadBodyAsync(1 << 20, Options);
+            }
+        }
+    }
+
+    [Theory]
+    [InlineData("gzip")]
+    [InlineData("deflate")]
+    [InlineData("br")]
+    public async Task An_empty_body_is_empty_in_every_encoding(string encoding) =>
+        Assert.True((await PostAsync("/enqueue?iterations=1", [], encoding)).IsSuccessStatusCode);
 
     [Fact]
     public async Task A_malformed_form_is_not_blamed_on_its_encoding() => await OneNode.AssertProblemAsync(
@@ -193,6 +261,8 @@ public sealed class RequestBodyTests(OneNode node) : IClassFixture<OneNode>
         return http;
     }
 
+    private static string EncodingOf(string layer) => char.IsDigit(layer[0]) ? "br" : layer;
+
     private static byte[] Compress(byte[] data, string layer)
     {
         if (int.TryParse(layer, out int windowBits))
@@ -203,13 +273,12 @@ public sealed class RequestBodyTests(OneNode node) : IClassFixture<OneNode>
             return encoded[..length];
         }
 
-        var compressed = new MemoryStream();
-        using (var gzip = new GZipStream(compressed, CompressionLevel.Fastest))
-        {
-            gzip.Write(data);
-        }
-
-        return compressed.ToArray();
+        byte[] compressed = new byte[data.Length + 1000];
+        int written;
+        Assert.True(layer == "gzip"
+            ? GZipEncoder.TryCompress(data, compressed, out written)
+            : ZLibEncoder.TryCompress(data, compressed, out written));
+        return compressed[..written];
     }
 
     private async Task<HttpResponseMessage> PostAsync(string path, byte[] body, string encoding, string type = "text/plain")
@@ -231,6 +300,12 @@ public sealed class RequestBodyTests(OneNode node) : IClassFixture<OneNode>
     private sealed record Body(PipeReader Reader) : IRequestBodyPipeFeature;
 
     private sealed record Connection(Socket Socket) : IConnectionSocketFeature;
+
+    private sealed class Trickle(byte[] bytes, int maxBytes) : MemoryStream(bytes)
+    {
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
+            base.ReadAsync(buffer[..Math.Min(buffer.Length, maxBytes)], cancellationToken);
+    }
 
     private sealed class Lifetime : IHttpRequestLifetimeFeature
     {

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.IO.Compression;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 using JobNode.Api.Memory;
@@ -48,8 +47,8 @@ internal static class RequestBody
         {
             Stream? decoder = encoding.ToLowerInvariant() switch
             {
-                "gzip" or "x-gzip" => new GZipStream(source, CompressionMode.Decompress),
-                "deflate" => new ZLibStream(source, CompressionMode.Decompress),
+                "gzip" or "x-gzip" => DecodingStream.GZip(source),
+                "deflate" => DecodingStream.ZLib(source),
                 "br" => await OpenBrotliAsync(source, request.HttpContext, options),
                 "identity" or "" => null,
                 _ => throw new ProblemException(Problems.EncodingUnknown(Query.Excerpt(encoding))),
@@ -194,7 +193,7 @@ internal static class RequestBody
         body.AdvanceTo(start.Buffer.Start);
         int windowBits = (first & 1) == 0 ? 16 : 17 + ((first >> 1) & 7);
         await RequestMemory.Of(http).ReserveFixedAsync(1L << Math.Max(windowBits, MinWindowBits));
-        return new BrotliStream(source, CompressionMode.Decompress);
+        return DecodingStream.Brotli(source);
     }
 
     /// <summary>The output of a decoder. Completing it disposes of that decoder, and of those that it reads from.</summary>
@@ -211,11 +210,11 @@ internal static class RequestBody
             {
                 return await _output.ReadAsync(cancellationToken);
             }
-            catch (Exception error) when (IsUndecodable(error))
+            catch (InvalidDataException error)
             {
                 throw new ProblemException(Problems.RequestMalformed(
-                    $"The body cannot be decoded ({error.Message.TrimEnd('.')}). Its Content-Encoding is {encoding}: compress it "
-                    + "that way, or omit the header."));
+                    $"The body cannot be decoded ({error.Message}). Its Content-Encoding is {encoding}: compress all of it that "
+                    + "way in one piece, or omit the header."));
             }
         }
 
@@ -229,9 +228,5 @@ internal static class RequestBody
         public override void CancelPendingRead() => _output.CancelPendingRead();
 
         public override void Complete(Exception? exception = null) => _output.Complete(exception);
-
-        /// <summary>A zlib stream that needs a preset dictionary causes a ZLibException, which is not a public type.</summary>
-        private static bool IsUndecodable(Exception error) =>
-            error is InvalidDataException or InvalidOperationException || error.GetType().Name == "ZLibException";
     }
 }
