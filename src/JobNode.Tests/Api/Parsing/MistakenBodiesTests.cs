@@ -33,6 +33,12 @@ public sealed class MistakenBodiesTests(OneNode node) : IClassFixture<OneNode>
         { """{"data":{}}""", "serialized as JSON" },
         { """{"file":{}}""", "serialized as JSON" },
         { "{\n  \"text\": {}\n}\n", "serialized as JSON" },
+        { """{"file":{"type":"Buffer","data":[115,117,110]}}""", "Buffer" },
+        { """{"type":"Buffer","data":[115,117,110]}""", "Buffer" },
+        { """{"type":"Buffer","data":[]}""", "Buffer" },
+        { "{\n  \"type\": \"Buffer\",\n  \"data\": [\n    115\n  ]\n}", "Buffer" },
+        { BufferOf(5000), "Buffer" },
+        { "{}", "ArrayBuffer" },
     };
 
     public static TheoryData<string> Lookalikes =>
@@ -51,7 +57,10 @@ public sealed class MistakenBodiesTests(OneNode node) : IClassFixture<OneNode>
         "[object of the game]",
         "[object Object]\n",
         "[object Object] was logged",
-        "{}",
+        "{}\n",
+        """{"type":"invoice","data":[1,2]}""",
+        """{"type":"Buffer","data":["pH 7"]}""",
+        """[{"type":"Buffer","data":[1,2]}]""",
         """{"other":{}}""",
         """{"data":{"a":1}}""",
         """{"data":{},"errors":[]}""",
@@ -104,14 +113,23 @@ public sealed class MistakenBodiesTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("/jobs", "text")]
     public async Task An_object_in_a_field_is_refused_unless_the_part_has_a_filename(string path, string field)
     {
-        const string Text = "[object Object]";
-        await AssertRefusedAsync(path, new MultipartFormDataContent { { new StringContent(Text), field } }, "JavaScript");
-        await AssertHashedAsync(Text, path, Content($"--xx\r\n{Disposition}; filename=\"\"\r\n\r\n{Text}\r\n--xx--", Multipart));
+        foreach (string text in (string[])["[object Object]", "{}", BufferOf(3), BufferOf(5000)])
+        {
+            await AssertRefusedAsync(path, new MultipartFormDataContent { { new StringContent(text), field } }, "JavaScript");
+            await AssertHashedAsync(
+                text, path, Content($"--xx\r\n{Disposition}; filename=\"\"\r\n\r\n{text}\r\n--xx--", Multipart));
+        }
     }
 
     [Fact]
-    public Task An_object_in_a_url_encoded_form_is_refused() =>
-        AssertRefusedAsync("/enqueue", new FormUrlEncodedContent([new("data", "[object File]")]), "JavaScript");
+    public async Task An_object_in_a_url_encoded_form_is_refused()
+    {
+        // The last form is too large to be buffered.
+        foreach (string text in (string[])["[object File]", "{}", BufferOf(3), BufferOf(500_000)])
+        {
+            await AssertRefusedAsync("/enqueue", new FormUrlEncodedContent([new("data", text)]), "JavaScript");
+        }
+    }
 
     [Fact]
     public async Task Job_lines_may_have_any_text_but_must_not_be_a_mislabeled_form()
@@ -151,6 +169,9 @@ public sealed class MistakenBodiesTests(OneNode node) : IClassFixture<OneNode>
             Assert.Null(await FormPart.ReadNextAsync(form));
         }
     }
+
+    private static string BufferOf(int bytes) =>
+        $$"""{"type":"Buffer","data":[{{string.Join(',', Enumerable.Repeat(115, bytes))}}]}""";
 
     private static ByteArrayContent Content(string body, string? type) => Content(Encoding.UTF8.GetBytes(body), type);
 

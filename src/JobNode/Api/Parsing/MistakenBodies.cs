@@ -32,8 +32,14 @@ internal static partial class MistakenBodies
         "The body is JSON with an empty object for the data, which is what remains of a file when a form is serialized as JSON: "
         + "send the form as multipart/form-data, or the file itself as the body.");
 
-    private static readonly Mistake[] InRawBody = [MislabeledForm, ObjectAsText, FileAsJson];
-    private static readonly Mistake[] InField = [ObjectAsText];
+    private static readonly Mistake BufferAsJson = new('{', BufferJsonRegex(), IsWholeBody: false,
+        "The data is the JSON that JavaScript makes of a Buffer, not its bytes: send a Blob or a File instead.");
+
+    private static readonly Mistake ArrayBufferAsJson = new('{', EmptyObjectRegex(), IsWholeBody: true,
+        "The data is only \"{}\", which is the JSON that JavaScript makes of an ArrayBuffer: send a Blob or a File instead.");
+
+    private static readonly Mistake[] InField = [ObjectAsText, BufferAsJson, ArrayBufferAsJson];
+    private static readonly Mistake[] InRawBody = [MislabeledForm, FileAsJson, .. InField];
     private static readonly Mistake[] InJobLines = [MislabeledForm];
 
     /// <summary>Checks a body that is about to be hashed as it is.</summary>
@@ -58,12 +64,12 @@ internal static partial class MistakenBodies
     public static ValueTask CheckPartAsync(FormPart part, HttpContext http, NodeOptions options) =>
         part.FileName is null ? PeekAsync(part.Body, InField, http, options) : ValueTask.CompletedTask;
 
-    /// <summary>Checks the decoded data of a URL-encoded form.</summary>
+    /// <summary>Checks the decoded data of a URL-encoded form: all of it, or the first chunk of a large one.</summary>
     public static void CheckField(byte[] data)
     {
-        if (ObjectAsText.Matches(new(data)))
+        if (Find(InField, new(data)) is { } mistake)
         {
-            throw Refusal(ObjectAsText.Detail);
+            throw Refusal(mistake.Detail);
         }
     }
 
@@ -74,15 +80,14 @@ internal static partial class MistakenBodies
         {
             ReadResult read = await body.ReceiveAsync(http, options.IdleTimeout);
             ReadOnlySequence<byte> start = read.Buffer;
-            Mistake? suspect = FindByFirstByte(mistakes, start);
-            bool needsMore = start.IsEmpty || (suspect is not null && start.Length <= MaxPeekBytes);
+            bool needsMore = start.IsEmpty || (start.Length <= MaxPeekBytes && MayBeginAny(mistakes, start));
             if (needsMore && !read.IsCompleted)
             {
                 body.AdvanceTo(start.Start, start.End);
                 continue;
             }
 
-            string? detail = suspect?.Matches(start) == true ? suspect.Detail : null;
+            string? detail = Find(mistakes, start)?.Detail;
 
             // Advance before throwing: Kestrel resets the connection if a rejection leaves a read outstanding.
             body.AdvanceTo(start.Start);
@@ -95,12 +100,24 @@ internal static partial class MistakenBodies
         }
     }
 
-    private static Mistake? FindByFirstByte(Mistake[] mistakes, in ReadOnlySequence<byte> start)
+    private static bool MayBeginAny(Mistake[] mistakes, in ReadOnlySequence<byte> start)
     {
-        var reader = new SequenceReader<byte>(start);
         foreach (Mistake mistake in mistakes)
         {
-            if (reader.IsNext((byte)mistake.FirstByte))
+            if (mistake.MayBegin(start))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private static Mistake? Find(Mistake[] mistakes, in ReadOnlySequence<byte> start)
+    {
+        foreach (Mistake mistake in mistakes)
+        {
+            if (mistake.Matches(start))
             {
                 return mistake;
             }
@@ -129,16 +146,28 @@ internal static partial class MistakenBodies
     [GeneratedRegex(@"\A\{\s*""(?:data|file|text)""\s*:\s*\{\s*\}\s*\}\s*\z", RegexOptions.None, InputParser.RegexTimeoutMs)]
     private static partial Regex EmptyDataFieldRegex();
 
+    /// <summary>A form that was serialized as JSON has the Buffer in its data field.</summary>
+    [GeneratedRegex(
+        @"\A(?:\{\s*""(?:data|file|text)""\s*:\s*)?\{\s*""type""\s*:\s*""Buffer""\s*,\s*""data""\s*:\s*\[\s*[0-9\]]",
+        RegexOptions.None,
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex BufferJsonRegex();
+
+    [GeneratedRegex(@"\A\{\}\z", RegexOptions.None, InputParser.RegexTimeoutMs)]
+    private static partial Regex EmptyObjectRegex();
+
     /// <param name="FirstByte">What every match begins with.</param>
     /// <param name="Pattern">Matches the first bytes, read as Latin-1.</param>
     /// <param name="IsWholeBody">Whether nothing may follow those bytes.</param>
     /// <param name="Detail">What has happened, and what to send.</param>
     private sealed record Mistake(char FirstByte, Regex Pattern, bool IsWholeBody, string Detail)
     {
+        public bool MayBegin(in ReadOnlySequence<byte> start) => new SequenceReader<byte>(start).IsNext((byte)FirstByte);
+
         /// <param name="start">All the bytes, or more than <see cref="MaxPeekBytes"/> of them.</param>
         public bool Matches(in ReadOnlySequence<byte> start)
         {
-            if (IsWholeBody && start.Length > MaxPeekBytes)
+            if (!MayBegin(start) || (IsWholeBody && start.Length > MaxPeekBytes))
             {
                 return false;
             }

@@ -141,7 +141,7 @@ internal static class UrlEncodedForm
         PipeReader body = http.Request.BodyReader;
         var hasher = UploadHasher.ForForm(fields, http.Request);
         long remaining = options.MaxBodyBytes;
-        for (bool isEnd = false; !isEnd;)
+        for (bool isStart = true, isEnd = false; !isEnd; isStart = false)
         {
             ReadResult read = await body.ReceiveAsync(http, options.IdleTimeout);
             byte[] chunk = read.Buffer.ToArray();
@@ -165,6 +165,11 @@ internal static class UrlEncodedForm
             }
 
             byte[] data = WebUtility.UrlDecodeToBytes(chunk, 0, end);
+            if (isStart)
+            {
+                MistakenBodies.CheckField(data);
+            }
+
             hasher.Main.Append(data);
             hasher.AppendToOthers(new(data));
         }
