@@ -37,16 +37,20 @@ public sealed class TelemetryTests : IAsyncLifetime
         using var http = new HttpClient();
         string filler = new('z', 2_000);
         http.DefaultRequestHeaders.Add("User-Agent", filler);
-        await http.GetAsync($"http://{cluster.Api(0)}/jobs/none{filler}?name=private");
+        await http.GetAsync($"http://{cluster.Api(0)}/batches/private");
+        await http.GetAsync($"http://{cluster.Api(0)}/misspelled/private");
+        await http.PatchAsync($"http://{cluster.Api(0)}/batches/private", content: null);
+        await http.GetAsync($"http://{cluster.Api(0)}/jobs/key:private{filler}?name=private");
         await Wait.UntilAsync(
-            () => _traces.Any(trace => trace.Contains("/jobs/none")) && !_metrics.IsEmpty, "metrics and traces arrive");
+            () => _traces.Any(trace => trace.Contains("/jobs/")) && !_metrics.IsEmpty, "metrics and traces arrive");
 
-        string trace = _traces.First(trace => trace.Contains("/jobs/none"));
+        string trace = _traces.First(trace => trace.Contains("/jobs/"));
+        Assert.Matches(@"(?s)url\.path.{4}/jobs/\{id\}", trace);
         Assert.Contains("http.response.status_code", trace);
         Assert.Contains("service.instance.id", trace);
         Assert.DoesNotContain(filler, trace);
         Assert.DoesNotContain("unknown_service", trace);
-        Assert.DoesNotContain("name=private", trace);
+        Assert.DoesNotContain(_traces, trace => trace.Contains("private"));
         Assert.DoesNotContain("client.address", trace);
         Assert.DoesNotContain("network.peer", trace);
         Assert.DoesNotContain(_traces, trace => trace.Contains("cluster-consensus"));

@@ -16,7 +16,6 @@ using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Settings.Text;
 using JobNode.Storage;
 using JobNode.Transport;
 using Microsoft.AspNetCore.Connections;
@@ -185,15 +184,11 @@ internal static class NodeApp
         return next(connection);
     });
 
-    /// <summary>Adds the status code to the span, which ASP.NET Core omits, and hides a secret in its path.</summary>
+    /// <summary>Adds the status code to the span, which ASP.NET Core omits.</summary>
     private static async Task TraceStatusAsync(System.Diagnostics.Activity trace, HttpContext http, RequestDelegate next)
     {
         await next(http);
         trace.SetTag("http.response.status_code", http.Response.StatusCode);
-        if (!http.IsJobRoute() && trace.GetTagItem("url.path") is string path)
-        {
-            trace.SetTag("url.path", Printable.WithoutSecrets(path));
-        }
     }
 
     /// <summary>

@@ -5,8 +5,8 @@ using OpenTelemetry;
 namespace JobNode.Hosting.Telemetry;
 
 /// <summary>
-/// Removes the tags that would tell a collector about users, and cuts those that a caller chooses, such as the path and the user
-/// agent. The exporter queues up to 2,048 spans while its collector is slow, and applies its own limits only when it sends them.
+/// Removes the tags that would tell a collector about users, and cuts those that a caller chooses, such as the user agent. The
+/// exporter queues up to 2,048 spans while its collector is slow, and applies its own limits only when it sends them.
 /// </summary>
 internal sealed class SpanSanitizer : BaseProcessor<Activity>
 {
@@ -17,6 +17,8 @@ internal sealed class SpanSanitizer : BaseProcessor<Activity>
 
     public override void OnEnd(Activity data)
     {
+        // A path has names of batches, idempotency keys, and whatever was pasted by mistake. Without a route, the tag is removed.
+        data.SetTag("url.path", data.GetTagItem("http.route"));
         foreach (string name in _privateTags)
         {
             data.SetTag(name, value: null);
