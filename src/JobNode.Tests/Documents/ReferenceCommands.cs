@@ -27,14 +27,18 @@ internal static partial class ReferenceCommands
         ("JOBNODE_TOKEN", "The API token for client commands. `--token-file` takes precedence."),
         ("NO_COLOR", "Disables colors on a terminal."),
         ("TZ", "The time zone of the times that commands print. Defaults to that of `/etc/localtime`."),
-        ("OTEL_EXPORTER_OTLP_ENDPOINT", "If set, a node also exports metrics and traces to this OTLP collector."),
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", "If set, a node also exports metrics and traces to this OTLP collector. Without a "
+            + "scheme, gRPC uses TLS except on loopback, and HTTP is plain."),
+        ("OTEL_EXPORTER_OTLP_INSECURE", "`true` switches off TLS for a gRPC collector whose address has no scheme."),
+        ("OTEL_EXPORTER_OTLP_CERTIFICATE", "A PEM file with the collector's CA."),
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "`grpc` or `http/protobuf`. Defaults to gRPC on port 4317, and to HTTP on any other."),
         ("OTEL_EXPORTER_OTLP_HEADERS", "Headers for the collector, as `NAME=VALUE,NAME=VALUE`."),
-        ("OTEL_EXPORTER_OTLP_METRICS_*", "`ENDPOINT` (a whole URL), `PROTOCOL`, `HEADERS`, `TIMEOUT` and `COMPRESSION`, for "
-            + "metrics alone. They take precedence, and the log names any whose value is invalid."),
+        ("OTEL_EXPORTER_OTLP_METRICS_*", "`ENDPOINT` (a whole URL), `PROTOCOL`, `HEADERS`, `TIMEOUT`, `COMPRESSION`, `INSECURE`, "
+            + "`CERTIFICATE`, `CLIENT_CERTIFICATE` and `CLIENT_KEY`, for metrics alone. They take precedence, and the log names "
+            + "any whose value is invalid."),
         ("OTEL_EXPORTER_OTLP_TRACES_*", "The same for traces. Logs are not exported."),
-        ("OTEL_METRICS_EXPORTER", "`none` switches off the OTLP export of metrics."),
-        ("OTEL_TRACES_EXPORTER", "`none` switches off the export of traces."),
+        ("OTEL_METRICS_EXPORTER", "If set, metrics are exported only if this list names `otlp`, in any case."),
+        ("OTEL_TRACES_EXPORTER", "The same for traces."),
         ("OTEL_SDK_DISABLED", "`true` switches off both exports. `/metrics` still works."),
         ("OTEL_SERVICE_NAME", "The service name in exported telemetry. Defaults to `jobnode`."),
         ("OTEL_RESOURCE_ATTRIBUTES", "Additional resource attributes, as `NAME=VALUE,NAME=VALUE`."),

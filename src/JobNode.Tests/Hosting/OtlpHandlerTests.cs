@@ -12,6 +12,9 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Hosting.Internal;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Logging.Testing;
 using OpenTelemetry.Trace;
 
@@ -25,6 +28,7 @@ public sealed class OtlpHandlerTests : IDisposable
     private readonly CertificateFolder _certificates = new();
     private readonly FakeLogCollector _log = new();
     private readonly ConcurrentQueue<string> _received = new();
+    private readonly ApplicationLifetime _lifetime = new(NullLogger<ApplicationLifetime>.Instance);
 
     [Theory]
     [InlineData("http/protobuf", "/v1/traces")]
@@ -45,6 +49,51 @@ public sealed class OtlpHandlerTests : IDisposable
     }
 
     [Theory]
+    [InlineData("_TRACES", "")]
+    [InlineData("_TRACES", "_CERTIFICATE=missing _CLIENT_CERTIFICATE=missing _CLIENT_KEY=missing")]
+    [InlineData("", "_METRICS_CERTIFICATE=missing _METRICS_CLIENT_CERTIFICATE=missing _METRICS_CLIENT_KEY=missing")]
+    public async Task The_certificates_of_a_signal_override_the_general_ones_for_that_signal_only(string prefix, string unused)
+    {
+        TlsFiles own = _certificates.Make("node");
+        await using WebApplication collector = await StartAsync(port => UseTls(port, ClientCertificateMode.RequireCertificate));
+
+        long dropped = ExportTwice(
+            collector,
+            $"{prefix}_CERTIFICATE={own.Ca} {prefix}_CLIENT_CERTIFICATE={own.Certificate} {prefix}_CLIENT_KEY={own.Key} {unused}");
+
+        Assert.Equal((2, 0), (_received.Count, dropped));
+    }
+
+    [Theory]
+    [InlineData("_PROTOCOL=http/protobuf")]
+    [InlineData("_PROTOCOL=http/protobuf _COMPRESSION=gzip")]
+    [InlineData("_PROTOCOL=grpc")]
+    [InlineData("_PROTOCOL=grpc _COMPRESSION=gzip")]
+    public async Task An_export_that_a_busy_collector_refuses_is_repeated_and_does_not_count_as_dropped(string variables)
+    {
+        await using WebApplication collector = await StartAsync(port => UseTls(port, ClientCertificateMode.NoCertificate));
+
+        long dropped = ExportTwice(collector, $"{variables} _HEADERS=key=busy _CERTIFICATE={_certificates.PathOf("ca.pem")}");
+
+        Assert.Equal((3, 0), (_received.Count, dropped));
+    }
+
+    [Theory]
+    [InlineData("http/protobuf")]
+    [InlineData("grpc")]
+    public async Task A_node_that_stops_does_not_retry_a_collector_that_hangs_up(string protocol)
+    {
+        await using WebApplication collector = await StartAsync(port => UseTls(port, ClientCertificateMode.NoCertificate));
+        _lifetime.StopApplication();
+
+        long dropped = ExportTwice(
+            collector, $"_PROTOCOL={protocol} _HEADERS=key=gone _CERTIFICATE={_certificates.PathOf("ca.pem")}");
+
+        Assert.Equal((2, 2), (_received.Count, dropped));
+    }
+
+    [Theory]
+    [InlineData("_HEADERS=key=overloaded _TIMEOUT=1000", "does not accept")]
     [InlineData("_HEADERS=key=refused", "status 401")]
     [InlineData("_HEADERS=key=refused _PROTOCOL=grpc", "gRPC status 16")]
     [InlineData("_HEADERS=key=stalled _TIMEOUT=100", "in time")]
@@ -61,6 +110,7 @@ public sealed class OtlpHandlerTests : IDisposable
     public async Task The_warning_about_an_untrusted_collector_names_the_variable_for_its_CA()
     {
         await using WebApplication collector = await StartAsync(port => UseTls(port, ClientCertificateMode.NoCertificate));
+        _lifetime.StopApplication(); // Saves the time of the retries.
 
         Assert.Equal(2, ExportTwice(collector, ""));
         Assert.Contains("Set OTEL_EXPORTER_OTLP_CERTIFICATE", Assert.Single(_log.Lines));
@@ -98,18 +148,30 @@ public sealed class OtlpHandlerTests : IDisposable
         await http.Request.Body.CopyToAsync(Stream.Null);
         string key = $"{http.Request.Headers["key"]}";
         _received.Enqueue($"{http.Request.Path} {key}");
+        (int status, string grpcStatus) = key switch
+        {
+            "refused" => (StatusCodes.Status401Unauthorized, "16"),
+            "overloaded" => (StatusCodes.Status503ServiceUnavailable, "14"),
+            "busy" when _received.Count == 1 => (StatusCodes.Status503ServiceUnavailable, "14"),
+            _ => (StatusCodes.Status200OK, "0"),
+        };
         if (key == "stalled")
         {
             await Task.Delay(Timeout.InfiniteTimeSpan, TimeProvider.System, http.RequestAborted);
         }
+        else if (key == "gone")
+        {
+            http.Abort();
+        }
         else if (http.Request.Path == Service)
         {
             await http.Response.StartAsync();
-            http.Response.AppendTrailer("grpc-status", key == "refused" ? "16" : "0");
+            http.Response.AppendTrailer("grpc-status", grpcStatus);
         }
-        else if (key == "refused")
+        else
         {
-            http.Response.StatusCode = StatusCodes.Status401Unauthorized;
+            http.Response.StatusCode = status;
+            http.Response.Headers.RetryAfter = "0";
         }
     }
 
@@ -120,6 +182,7 @@ public sealed class OtlpHandlerTests : IDisposable
         using var source = new ActivitySource($"{Guid.NewGuid()}");
         IServiceCollection services = new ServiceCollection()
             .AddSingleton<IConfiguration>(new ConfigurationBuilder().AddInMemoryCollection(variables.Configuration).Build())
+            .AddSingleton<IHostApplicationLifetime>(_lifetime)
             .AddSingleton(_log.For<OtlpHandler>());
         OtlpHandler.Configure(services, variables, OtlpVariables.Traces);
         services.AddOpenTelemetry()

@@ -15,6 +15,9 @@ public sealed class OtlpVariablesTests
     [InlineData("_TRACES_ENDPOINT=collector", false, true)]
     [InlineData("_ENDPOINT=collector OTEL_TRACES_EXPORTER=none OTEL_LOGS_EXPORTER=none", true, false)]
     [InlineData("_ENDPOINT=collector OTEL_METRICS_EXPORTER=none OTEL_TRACES_EXPORTER=otlp", false, true)]
+    [InlineData("_ENDPOINT=collector OTEL_METRICS_EXPORTER=prometheus OTEL_TRACES_EXPORTER=None", false, false)]
+    [InlineData("_ENDPOINT=collector OTEL_METRICS_EXPORTER=prometheus,\totlp OTEL_TRACES_EXPORTER=OTLP", true, true)]
+    [InlineData("_ENDPOINT=collector OTEL_METRICS_EXPORTER= OTEL_TRACES_EXPORTER=otlp/stdout", true, false)]
     [InlineData("_METRICS_ENDPOINT=collector _METRICS_TEMPORALITY_PREFERENCE=delta", true, false)]
     [InlineData("_ENDPOINT=collector OTEL_SDK_DISABLED=TRUE", false, false)]
     [InlineData("_ENDPOINT=collector OTEL_SDK_DISABLED=false", true, true)]
@@ -28,7 +31,39 @@ public sealed class OtlpVariablesTests
 
     [Fact]
     public void The_library_is_never_disabled_because_it_serves_the_metrics() => Assert.Equal(
-        "OTEL_SERVICE_NAME", Assert.Single(Parse("OTEL_SDK_DISABLED=true OTEL_SERVICE_NAME=queue").Configuration).Key);
+        Parse("OTEL_SERVICE_NAME=queue").Configuration, Parse("OTEL_SDK_DISABLED=true OTEL_SERVICE_NAME=queue").Configuration);
+
+    [Theory]
+    [InlineData("OTEL_SERVICE_NAME", "queue")]
+    [InlineData("OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY", "disk")]
+    public void Other_variables_reach_the_library(string name, string value) =>
+        Assert.Equal(value, Assert.Single(Parse($"{name}={value}").Configuration, variable => variable.Key == name).Value);
+
+    [Theory]
+    [InlineData("_ENDPOINT=collector:4317", "https://collector:4317/")]
+    [InlineData("_ENDPOINT=collector _PROTOCOL=GRPC", "https://collector/")]
+    [InlineData("_ENDPOINT=collector:80 _METRICS_PROTOCOL=grpc", "https://collector:80/")]
+    [InlineData("_ENDPOINT=http://all:4317 _METRICS_ENDPOINT=[2001:db8::1]:4317", "https://[2001:db8::1]:4317/")]
+    [InlineData("_ENDPOINT=collector:4317 _METRICS_ENDPOINT=ftp://own", "https://collector:4317/")]
+    [InlineData("_ENDPOINT=collector:4317 _INSECURE=yes _TRACES_INSECURE=true", "https://collector:4317/")]
+    [InlineData("_ENDPOINT=collector:4317 _INSECURE=true _METRICS_INSECURE=false", "https://collector:4317/")]
+    [InlineData("_ENDPOINT=https://collector:4317 _INSECURE=true", "https://collector:4317/")]
+    [InlineData("_ENDPOINT=collector:4317 _INSECURE=TRUE", "http://collector:4317/")]
+    [InlineData("_ENDPOINT=collector:4317 _METRICS_INSECURE=true", "http://collector:4317/")]
+    [InlineData("_ENDPOINT=all:4317 _METRICS_ENDPOINT=http://collector:4317", "http://collector:4317/")]
+    [InlineData("_ENDPOINT=collector:4318 _TRACES_PROTOCOL=grpc", "http://collector:4318/")]
+    [InlineData("_ENDPOINT=localhost:4317", "http://localhost:4317/")]
+    [InlineData("_ENDPOINT=127.0.0.2:4317", "http://127.0.0.2:4317/")]
+    [InlineData("_ENDPOINT=[::1]:4317", "http://[::1]:4317/")]
+    public void A_gRPC_collector_without_a_scheme_gets_TLS_unless_it_is_local_or_declared_insecure(string text, string url)
+    {
+        OtlpVariables variables = Parse(text);
+        string general = variables.Configuration.Single(variable => variable.Key == "OTEL_EXPORTER_OTLP_ENDPOINT").Value!;
+        var options = new OtlpExporterOptions { Endpoint = new(general) };
+
+        variables.Apply(OtlpVariables.Metrics, options);
+        Assert.Equal(url, options.Endpoint.AbsoluteUri);
+    }
 
     [Fact]
     public void The_variables_of_a_signal_override_the_general_ones_for_that_signal_only()
@@ -64,7 +99,9 @@ public sealed class OtlpVariablesTests
     [InlineData("METRICS_PROTOCOL", "http", "use grpc or http/protobuf")]
     [InlineData("METRICS_TIMEOUT", "10s", "use a number of milliseconds")]
     [InlineData("TRACES_COMPRESSION", "zstd", "use gzip or none")]
-    public void An_invalid_value_for_one_signal_is_named_with_the_remedy(string name, string value, string remedy) =>
+    [InlineData("TRACES_INSECURE", "1", "use true or false")]
+    [InlineData("INSECURE", "yes", "use true or false")]
+    public void An_invalid_value_is_named_with_the_remedy(string name, string value, string remedy) =>
         Assert.Equal([$"The variable OTEL_EXPORTER_OTLP_{name} is ignored: {remedy}."], Warnings(Parse($"_{name}={value}")));
 
     [Theory]

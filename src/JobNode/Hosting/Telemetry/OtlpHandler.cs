@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using JobNode.Settings.Text;
 using OpenTelemetry.Exporter;
 
@@ -11,25 +12,40 @@ namespace JobNode.Hosting.Telemetry;
 /// <param name="logger">Receives the failures.</param>
 /// <param name="signal">What it exports.</param>
 /// <param name="client">The library's own client, which has the certificates that the variables name.</param>
-internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, string signal, HttpClient client) : HttpMessageHandler
+/// <param name="stopping">Cancelled once the node stops.</param>
+internal sealed partial class OtlpHandler(
+    ILogger<OtlpHandler> logger, string signal, HttpClient client, CancellationToken stopping) : HttpMessageHandler
 {
-    private bool _isFailing;
+    /// <summary>The body of the last attempt, if that failed. A retry repeats it, so another body means that it was dropped.
+    /// </summary>
+    private byte[]? _failedBody;
 
-    /// <summary>The number of failed exports, by signal.</summary>
+    /// <summary>The number of exports that the library has given up, by signal.</summary>
     public static ConcurrentDictionary<string, long> Dropped { get; } =
         new([KeyValuePair.Create(OtlpVariables.Metrics, 0L), KeyValuePair.Create(OtlpVariables.Traces, 0L)]);
 
     /// <summary>Configures the exporter that has the signal as its name.</summary>
-    public static void Configure(IServiceCollection services, OtlpVariables variables, string signal) =>
-        services.AddOptions<OtlpExporterOptions>(signal).PostConfigure<ILogger<OtlpHandler>>((options, logger) =>
+    public static void Configure(IServiceCollection services, OtlpVariables variables, string signal)
+    {
+        // The container disposes of the handler, which the library never does.
+        services.AddKeyedSingleton(signal, (node, _) =>
+        {
+            // The outer client has the timeout.
+            HttpClient client = variables.CreateClient(signal);
+            client.Timeout = Timeout.InfiniteTimeSpan;
+            CancellationToken stopping = node.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+            return new OtlpHandler(node.GetRequiredService<ILogger<OtlpHandler>>(), signal, client, stopping);
+        });
+        services.AddOptions<OtlpExporterOptions>(signal).PostConfigure<IServiceProvider>((options, node) =>
         {
             variables.Apply(signal, options);
-            Func<HttpClient> createClient = options.HttpClientFactory;
-            options.HttpClientFactory = () => new HttpClient(new OtlpHandler(logger, signal, createClient()))
+            var handler = node.GetRequiredKeyedService<OtlpHandler>(signal);
+            options.HttpClientFactory = () => new HttpClient(handler, disposeHandler: false)
             {
                 Timeout = TimeSpan.FromMilliseconds(options.TimeoutMilliseconds),
             };
         });
+    }
 
     protected override HttpResponseMessage Send(HttpRequestMessage request, CancellationToken cancellationToken) =>
         SendAsync(request, cancellationToken).GetAwaiter().GetResult();
@@ -48,27 +64,39 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, string si
             copy.Headers.TryAddWithoutValidation(name, values);
         }
 
+        byte[] body = await request.Content!.ReadAsByteArrayAsync(CancellationToken.None);
         try
         {
             HttpResponseMessage response = await client.SendAsync(copy, cancellationToken);
-            RecordResult(request, FindFailure(response));
+            RecordResult(request, body, FindFailure(response));
             return response;
         }
         catch (Exception error) when (error is HttpRequestException or OperationCanceledException)
         {
-            RecordResult(request, error switch
+            RecordResult(request, body, error switch
             {
                 OperationCanceledException => "it did not respond in time",
                 HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError } =>
                     "the TLS handshake failed. Set OTEL_EXPORTER_OTLP_CERTIFICATE to its CA, or use http:// if it has no TLS",
                 _ => error.Message,
             });
+            if (stopping.IsCancellationRequested)
+            {
+                // The library would retry after an exception, and delay the stop by five seconds for each signal.
+                return new HttpResponseMessage(HttpStatusCode.Gone);
+            }
+
             throw;
         }
     }
 
     protected override void Dispose(bool disposing)
     {
+        if (_failedBody is not null)
+        {
+            CountDropped();
+        }
+
         client.Dispose();
         base.Dispose(disposing);
     }
@@ -86,19 +114,22 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, string si
         return status is null or "0" ? null : $"it responded with gRPC status {status}";
     }
 
-    private void RecordResult(HttpRequestMessage request, string? failure)
+    private void RecordResult(HttpRequestMessage request, byte[] body, string? failure)
     {
-        if (failure is not null)
+        if (_failedBody is not null && !body.SequenceEqual(_failedBody))
         {
-            Dropped.AddOrUpdate(signal, 1, (_, count) => count + 1);
-            if (!_isFailing)
-            {
-                LogFailure(logger, Printable.WithoutPassword($"{request.RequestUri}"), failure);
-            }
+            CountDropped();
         }
 
-        _isFailing = failure is not null;
+        if (_failedBody is null && failure is not null)
+        {
+            LogFailure(logger, Printable.WithoutPassword($"{request.RequestUri}"), failure);
+        }
+
+        _failedBody = failure is null ? null : body;
     }
+
+    private void CountDropped() => Dropped.AddOrUpdate(signal, 1, (_, count) => count + 1);
 
     [LoggerMessage(1, LogLevel.Warning, "The telemetry collector at {Address} does not accept metrics or traces: {Failure}. Is "
         + "OTEL_EXPORTER_OTLP_PROTOCOL right? It can be grpc or http/protobuf.", EventName = "LogFailure")]

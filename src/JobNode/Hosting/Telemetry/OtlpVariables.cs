@@ -1,8 +1,10 @@
 using System.Collections;
 using System.Diagnostics;
 using System.Globalization;
+using Microsoft.Extensions.Options;
 using OpenTelemetry;
 using OpenTelemetry.Exporter;
+using OpenTelemetry.Trace;
 
 namespace JobNode.Hosting.Telemetry;
 
@@ -17,24 +19,33 @@ internal sealed partial class OtlpVariables
 
     private const string Prefix = "OTEL_EXPORTER_OTLP_";
     private const string SdkDisabled = "OTEL_SDK_DISABLED";
+    private const string Retry = "OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY";
     private const int GrpcPort = 4317;
 
     private readonly Dictionary<string, string> _values;
 
-    public OtlpVariables(IDictionary environment) => _values = environment.Keys.Cast<string>()
-        .Where(name => name.StartsWith("OTEL_", StringComparison.Ordinal) && environment[name] is string { Length: > 0 })
-        .ToDictionary(name => name, name => WithScheme(name, (string)environment[name]!));
+    public OtlpVariables(IDictionary environment)
+    {
+        _values = environment.Keys.Cast<string>()
+            .Where(name => name.StartsWith("OTEL_", StringComparison.Ordinal) && environment[name] is string { Length: > 0 })
+            .ToDictionary(name => name, name => Normalize(name, (string)environment[name]!));
+
+        // OTLP requires retries, but the library makes none by default.
+        _values.TryAdd(Retry, "in_memory");
+    }
 
     /// <summary>The configuration for the library. That also serves /metrics, so it is never disabled.</summary>
     public IEnumerable<KeyValuePair<string, string?>> Configuration => _values
         .Where(variable => variable.Key != SdkDisabled)
-        .Select(variable => KeyValuePair.Create<string, string?>(variable.Key, variable.Value));
+        .Select(variable => KeyValuePair.Create<string, string?>(
+            variable.Key, variable.Key == $"{Prefix}ENDPOINT" ? WithScheme(variable.Value) : variable.Value));
 
     public bool Exports(string signal)
     {
-        bool isSwitchedOff = (bool.TryParse(_values.GetValueOrDefault(SdkDisabled), out bool isDisabled) && isDisabled)
-            || _values.GetValueOrDefault($"OTEL_{signal.ToUpperInvariant()}_EXPORTER") == "none";
-        return !isSwitchedOff && (Find(signal, "ENDPOINT") is not null || _values.ContainsKey($"{Prefix}ENDPOINT"));
+        bool isDisabled = _values.GetValueOrDefault(SdkDisabled) == "true";
+        string exporters = _values.GetValueOrDefault($"OTEL_{signal.ToUpperInvariant()}_EXPORTER") ?? "otlp";
+        bool isSelected = exporters.Split(',', StringSplitOptions.TrimEntries).Contains("otlp");
+        return !isDisabled && isSelected && FindEffective(signal, "ENDPOINT") is not null;
     }
 
     /// <summary>Overrides the options, which the library has filled from the general variables, with the signal's own.</summary>
@@ -43,7 +54,7 @@ internal sealed partial class OtlpVariables
         if (Find(signal, "ENDPOINT") is { } endpoint)
         {
             // The setter also keeps the library from appending /v1/metrics or /v1/traces, as the specification demands.
-            options.Endpoint = new Uri(endpoint);
+            options.Endpoint = new Uri(WithScheme(endpoint));
         }
 
         options.Headers = Find(signal, "HEADERS") ?? options.Headers;
@@ -57,7 +68,7 @@ internal sealed partial class OtlpVariables
             options.Compression = compression == "gzip" ? OtlpExportCompression.GZip : OtlpExportCompression.None;
         }
 
-        options.Protocol = (Find(signal, "PROTOCOL") ?? _values.GetValueOrDefault($"{Prefix}PROTOCOL")?.Trim()) switch
+        options.Protocol = FindEffective(signal, "PROTOCOL") switch
         {
             "grpc" => OtlpExportProtocol.Grpc,
 
@@ -65,6 +76,31 @@ internal sealed partial class OtlpVariables
             "http/protobuf" or "http/json" => OtlpExportProtocol.HttpProtobuf,
             _ => options.Endpoint.Port == GrpcPort ? OtlpExportProtocol.Grpc : OtlpExportProtocol.HttpProtobuf,
         };
+
+        // OTLP gives a gRPC address without a scheme TLS, unless it is declared insecure.
+        if (options.Protocol == OtlpExportProtocol.Grpc
+            && FindEffective(signal, "ENDPOINT") is { } address
+            && !HasScheme(address)
+            && !options.Endpoint.IsLoopback
+            && FindEffective(signal, "INSECURE") != "true")
+        {
+            options.Endpoint = new Uri($"https://{address}");
+        }
+    }
+
+    /// <summary>
+    /// Creates the library's own client, with the signal's certificates. The library has no public option for them, and reads
+    /// only the general variables. So this asks it for options under a configuration in which those have the signal's values.
+    /// </summary>
+    public HttpClient CreateClient(string signal)
+    {
+        Dictionary<string, string?> certificates = ((string[])["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"])
+            .ToDictionary(setting => $"{Prefix}{setting}", setting => FindEffective(signal, setting));
+        IServiceCollection services = new ServiceCollection()
+            .AddSingleton<IConfiguration>(new ConfigurationBuilder().AddInMemoryCollection(certificates).Build());
+        services.AddOpenTelemetry().WithTracing(traces => traces.AddOtlpExporter());
+        using ServiceProvider provider = services.BuildServiceProvider();
+        return provider.GetRequiredService<IOptionsFactory<OtlpExporterOptions>>().Create(signal).HttpClientFactory();
     }
 
     /// <exception cref="IOException">The library rejects the headers of a signal that is exported.</exception>
@@ -84,14 +120,20 @@ internal sealed partial class OtlpVariables
     /// <summary>Warns of the values that this class cannot apply, as the specification demands.</summary>
     public void WarnOfInvalid(ILogger logger)
     {
+        Check($"{Prefix}INSECURE", "INSECURE");
         foreach (string signal in (string[])[Metrics, Traces])
         {
-            foreach (string setting in (string[])["ENDPOINT", "PROTOCOL", "TIMEOUT", "COMPRESSION"])
+            foreach (string setting in (string[])["ENDPOINT", "PROTOCOL", "TIMEOUT", "COMPRESSION", "INSECURE"])
             {
-                if (_values.TryGetValue(NameOf(signal, setting), out string? value) && FindProblem(setting, value) is { } problem)
-                {
-                    LogIgnoredVariable(logger, NameOf(signal, setting), problem);
-                }
+                Check(NameOf(signal, setting), setting);
+            }
+        }
+
+        void Check(string name, string setting)
+        {
+            if (_values.TryGetValue(name, out string? value) && FindProblem(setting, value) is { } problem)
+            {
+                LogIgnoredVariable(logger, name, problem);
             }
         }
     }
@@ -117,27 +159,36 @@ internal sealed partial class OtlpVariables
 
     private static string NameOf(string signal, string setting) => $"{Prefix}{signal.ToUpperInvariant()}_{setting}";
 
-    /// <summary>Without a scheme, the library would silently fall back to its default address.</summary>
-    private static string WithScheme(string name, string value)
+    /// <summary>The specification reads booleans and enumerations in any case.</summary>
+    private static string Normalize(string name, string value)
     {
-        bool isEndpoint = name.EndsWith("_ENDPOINT", StringComparison.Ordinal);
-        return isEndpoint && !value.Contains("://", StringComparison.Ordinal) ? $"http://{value}" : value;
+        bool isKeyword = name.Split('_')[^1] is "DISABLED" or "EXPORTER" or "PROTOCOL" or "COMPRESSION" or "INSECURE";
+        return isKeyword ? value.Trim().ToLowerInvariant() : value;
     }
+
+    private static bool HasScheme(string endpoint) => endpoint.Contains("://", StringComparison.Ordinal);
+
+    /// <summary>Without a scheme, the library would silently fall back to its default address.</summary>
+    private static string WithScheme(string endpoint) => HasScheme(endpoint) ? endpoint : $"http://{endpoint}";
 
     private static string? FindProblem(string setting, string value) => setting switch
     {
-        "ENDPOINT" when !Uri.TryCreate(value, UriKind.Absolute, out Uri? url) || url.Scheme is not ("http" or "https") =>
-            "use a URL that begins with http:// or https://",
+        "ENDPOINT" when !Uri.TryCreate(WithScheme(value), UriKind.Absolute, out Uri? url)
+            || url.Scheme is not ("http" or "https") => "use a URL that begins with http:// or https://",
         "PROTOCOL" when value is not ("grpc" or "http/protobuf" or "http/json") => "use grpc or http/protobuf",
         "TIMEOUT" when !int.TryParse(value, CultureInfo.InvariantCulture, out int milliseconds) || milliseconds <= 0 =>
             "use a number of milliseconds",
         "COMPRESSION" when value is not ("gzip" or "none") => "use gzip or none",
+        "INSECURE" when value is not ("true" or "false") => "use true or false",
         _ => null,
     };
 
     /// <summary>Returns the signal's own setting, if it has a valid one.</summary>
     private string? Find(string signal, string setting) =>
         _values.TryGetValue(NameOf(signal, setting), out string? value) && FindProblem(setting, value) is null ? value : null;
+
+    private string? FindEffective(string signal, string setting) =>
+        Find(signal, setting) ?? _values.GetValueOrDefault($"{Prefix}{setting}");
 
     [LoggerMessage(2, LogLevel.Warning, "The variable {Name} is ignored: {Reason}.", EventName = "LogIgnoredVariable")]
     private static partial void LogIgnoredVariable(ILogger logger, string name, string reason);
