@@ -1,7 +1,7 @@
 // The public calls.
 
 import { Connection } from "./connection.mjs";
-import { Consumer, consumerLimits, MAX_LEASE, newPullKey, sendPull, settle } from "./consuming.mjs";
+import { Consumer, consumerLimits, newPullKey, sendPull, settle } from "./consuming.mjs";
 import { Deadline, NO_DEADLINE, sleep, timeoutError } from "./deadlines.mjs";
 import { binary, isNode, newKey, utf8, variable } from "./environment.mjs";
 import { isFinal } from "./failures.mjs";
@@ -298,7 +298,6 @@ export class Cluster {
     if (!(count === Infinity || (Number.isInteger(count) && count >= 0))) {
       throw new RangeError("count must be a whole number, and at least 0. For no limit, omit it.");
     }
-    if (!(retryDelay >= 0 && retryDelay <= MAX_LEASE)) throw new RangeError(`retryDelay must be from 0 to ${MAX_LEASE} seconds.`);
     if (!(lease > 0)) {
       throw new RangeError("lease must be a number of seconds. Without a lease, a result whose handler fails would be lost.");
     }

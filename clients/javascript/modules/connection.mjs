@@ -22,6 +22,9 @@ import { Http, toHeaders } from "./transport.mjs";
 
 const DEFAULT_RETRY_SECONDS = 60;
 
+/** A node ends a long poll after this time. An endless one would overflow its timer. */
+const MAX_POLL_MS = 300000;
+
 /** If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats. */
 const OLD_NODE_REPEATS = 20;
 
@@ -151,7 +154,7 @@ export class Connection {
     if (!isStatus) await this.#discoverIfDue(limit);
     const headers = toHeaders(await key, settings);
     const pollEnd = performance.now() + 1000 * wait;
-    let node = "", repeats = 0, isFresh = false, waitMs = 1000 * wait, retryEnd = Infinity;
+    let node = "", repeats = 0, isFresh = false, waitMs = Math.min(1000 * wait, MAX_POLL_MS), retryEnd = Infinity;
     /** @type {Map<string, Failure>} */
     const failures = new Map();
     const attempt = async () => {

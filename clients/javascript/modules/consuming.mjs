@@ -4,14 +4,10 @@ import { Deadline, onAbort, sleep, within } from "./deadlines.mjs";
 import { newKey } from "./environment.mjs";
 import { isOutage, isTooLarge } from "./failures.mjs";
 import { count, messageOf, warn } from "./messages.mjs";
-import { time, toQuery } from "./options.mjs";
+import { MAX_LEASE, MIN_LEASE, time, toQuery } from "./options.mjs";
 import { NOTHING_TO_RETURN, startRenewer, UNSTARTED, WAITING } from "./renewer.mjs";
 /** @import { CallSettings, Connection } from "./connection.mjs" */
 /** @import { Result } from "./public.mjs" */
-
-// The range of leases that a node accepts, in seconds.
-export const MIN_LEASE = 1;
-export const MAX_LEASE = 12 * 3600;
 
 /** How long a consumer that is stopped tries to acknowledge and release its results. */
 const RELEASE_MS = 5000;

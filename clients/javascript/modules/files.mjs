@@ -55,8 +55,9 @@ export async function listFiles(paths, exclude) {
   /** @param {string} raw */
   function isExcluded(raw) {
     if (excludes.length === 0) return false;
-    const path = escapeName(raw).replace(/\/+$/, "");
-    const matching = excludes.filter(({ regExp }) => regExp.test(regExp.source.includes("/") ? path : basename(path)));
+    const path = escapeName(raw).replace(/\/+$/, ""), name = basename(path), hasName = name !== "." && name !== "..";
+    const matching = excludes.filter(({ regExp }) =>
+      regExp.source.includes("/") ? regExp.test(path) : hasName && regExp.test(name));
     for (const each of matching) each.isUsed = true;
     return matching.length > 0;
   }

@@ -1,7 +1,7 @@
 // Running the handlers of `process`.
 
-import { MIN_LEASE } from "./consuming.mjs";
 import { messageOf, warn } from "./messages.mjs";
+import { MIN_LEASE } from "./options.mjs";
 /** @import { Consumer } from "./consuming.mjs" */
 /** @import { Handler, ProcessOptions, Result } from "./public.mjs" */
 

@@ -16,6 +16,36 @@ const MAX_WEB_CRYPTO_BYTES = 256 << 20;
  * @typedef {any} Input
  */
 
+const NOT_DATA = "The data of a job must be text, bytes, a Blob, a file: URL, an open file, a stream or a form. For JSON, use "
+  + "JSON.stringify; for a promise, await; for a Request or a Response, its body.";
+
+/** Unlike `instanceof`, this recognizes the classes of other realms and libraries. @param {Input} data @returns {string} */
+const tagOf = data => Object.prototype.toString.call(data).slice("[object ".length, -1);
+
+/**
+ * Returns text or bytes, or throws. Responses, Blobs and Buffers would convert any other value, such as a function to its source.
+ * @param {Input} data @returns {string | Uint8Array<ArrayBuffer>}
+ */
+function toTextOrBytes(data) {
+  if (typeof data === "string") return data;
+  if (!ArrayBuffer.isView(data) && !["ArrayBuffer", "SharedArrayBuffer"].includes(tagOf(data))) throw new TypeError(NOT_DATA);
+  const { buffer = data, byteOffset = 0, byteLength } = /** @type {Input} */ (data);
+  return new Uint8Array(buffer, byteOffset, byteLength);
+}
+
+/** @param {AsyncIterable<unknown>} blocks */
+async function* checkBlocks(blocks) {
+  for await (const block of blocks) yield toTextOrBytes(block);
+}
+
+/** @param {Input} data @returns {Promise<Blob>} */
+async function toBlob(data) {
+  if (data instanceof Blob) return data;
+  // A Response would take a polyfill's stream for text, whereas this pipe is either native or refused.
+  if (tagOf(data) === "ReadableStream") return new Response(data.pipeThrough(new TransformStream())).blob();
+  return new Blob([tagOf(data) === "URLSearchParams" ? `${data}` : toTextOrBytes(data)]);
+}
+
 /** Stands in for a file: URL, which cannot hold a name that is not UTF-8. @param {Uint8Array} rawPath */
 export const fileAt = rawPath => ({ protocol: "file:", rawPath });
 
@@ -87,7 +117,7 @@ async function openFile(path, stream, signal) {
   try {
     await rm(folder, { recursive: true });
     // `writeFile` notices an abort only at the next block, which a stalled stream never yields.
-    await new Deadline({ signal }).wait(writeFile(copy, blocks, { signal }));
+    await new Deadline({ signal }).wait(writeFile(copy, checkBlocks(blocks), { signal }));
     if (pipe && (await copy.stat()).size > 0) readPipes.set(pipe, "wholly");
     else if (pipe && readPipes.has(pipe)) throw new TypeError(ALREADY_READ);
     return copy;
@@ -151,6 +181,8 @@ export async function withBody(data, use, slots, signal) {
     type = form.headers.get("Content-Type") ?? type;
     data = form.body;
   }
+  const isForeignBlob = ["Blob", "File"].includes(tagOf(data)) && !(data instanceof Blob);
+  if (isForeignBlob) data = data.stream?.();
   const isStream = data?.[Symbol.asyncIterator] || data?.next || data?.protocol === "file:";
   if (isNode && (isStream || data?.createReadStream)) {
     const path = isStream && pathOf(data);
@@ -164,13 +196,7 @@ export async function withBody(data, use, slots, signal) {
     };
     return slots ? slots.run(useFile) : useFile();
   }
-  // A Response would take any other object for the text "[object Request]" or the like.
-  const isObject = typeof data === "object" && !ArrayBuffer.isView(data);
-  if (data == null || Array.isArray(data) || (isObject && /^\[object (?!(ArrayBuffer|Blob|File|ReadableStream)\])/.test(data))) {
-    throw new TypeError("The data of a job must be text, bytes, a Blob, a file, a stream or a form. For JSON, use "
-      + "JSON.stringify; for a promise, await; for a Request or a Response, its body.");
-  }
-  const blob = data instanceof Blob ? data : await new Response(data).blob();
+  const blob = await toBlob(data);
   const isLarge = isNode && blob.size > 1 << 22;
   return use(isLarge ? { type, size: 1 << 22, blocks: () => blob.stream() } : { type, size: blob.size, body: blob });
 }

@@ -37,8 +37,33 @@ export function segmentOf(name, value) {
   return encodeURIComponent(text);
 }
 
+// The range of leases that a node accepts, in seconds.
+export const MIN_LEASE = 1;
+export const MAX_LEASE = 12 * 3600;
+
+/** The range of each time option, in seconds. A wait may be negative, since that is what is left of a deadline once it passes. */
+const TIME_RANGES = new Map([
+  ["timeout", [-Infinity, Infinity]],
+  ["wait", [-Infinity, Infinity]],
+  ["retryTimeout", [0, Infinity]],
+  ["retryDelay", [0, MAX_LEASE]],
+  ["lease", [0, MAX_LEASE]],
+]);
+
+/** Throws unless a time is a number in its range, or the text of one, as from a variable. @param {object} options */
+function checkTimes(options) {
+  for (const [name, [min, max]] of TIME_RANGES) {
+    const value = Reflect.get(options, name);
+    if (value == null) continue;
+    const seconds = typeof value === "string" && value.trim() ? Number(value) : value;
+    if (typeof seconds === "number" && seconds >= min && seconds <= max) continue;
+    const range = min > -Infinity ? ` from ${min} to ${max}` : "";
+    throw new RangeError(`${name} must be a number of seconds${range}, such as 30.`);
+  }
+}
+
 /**
- * Returns the options, or throws if one is unknown.
+ * Returns the options, or throws if one is unknown, or is an invalid time.
  * @template T @param {string} method @param {T} options @param {string[]} known @returns {T}
  */
 export function checked(method, options, known) {
@@ -48,6 +73,7 @@ export function checked(method, options, known) {
   }
   const unknown = Object.keys(options).find(name => !known.includes(name));
   if (unknown) throw new TypeError(`${method} has no option "${unknown}". Its options are: ${names}.`);
+  checkTimes(options);
   return options;
 }
 

@@ -90,8 +90,10 @@ class _InputFiles:
         if not self._excludes:
             return False
         path = _escape(raw).rstrip("/")
+        name = os.path.basename(path)
+        has_name = name not in (".", "..")
         matching = [pattern for pattern, regex in self._excludes.items()
-                    if regex.fullmatch(path if "/" in regex.pattern else os.path.basename(path))]
+                    if (regex.fullmatch(path) if "/" in regex.pattern else has_name and regex.fullmatch(name))]
         self._used_excludes.update(matching)
         return bool(matching)
 

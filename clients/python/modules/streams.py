@@ -7,6 +7,7 @@ import contextlib
 import io
 import itertools
 import os
+import re
 import stat
 import tempfile
 import weakref
@@ -145,6 +146,15 @@ def _is_seekable(stream: Any) -> bool:
     return True
 
 
+def _view_of(data: Any) -> memoryview:
+    """Refuses a buffer of objects, such as a NumPy array of them, whose bytes are pointers."""
+    view = memoryview(data)
+    # In a format, the names of fields stand between colons.
+    if "O" in view.format and "O" in re.sub(":[^:]*:", "", view.format):
+        raise TypeError("The data of a job cannot be an array of Python objects: convert it to text or bytes.")
+    return view
+
+
 def _stream(data: Any, files: contextlib.ExitStack) -> IO[bytes]:
     """Returns a seekable stream, so that retries can resend it. Pipes and generators are first spooled to a temporary file."""
     is_path = isinstance(data, os.PathLike)
@@ -156,11 +166,11 @@ def _stream(data: Any, files: contextlib.ExitStack) -> IO[bytes]:
         data = data.encode()
     stream: IO[bytes] = getattr(data, "buffer", data)
     if not hasattr(stream, "read") and not isinstance(stream, Iterator):
-        return io.BytesIO(data if isinstance(data, bytes) else memoryview(data))
+        return io.BytesIO(data if isinstance(data, bytes) else _view_of(data))
     if _is_seekable(stream):
         return stream
     spool = files.enter_context(tempfile.TemporaryFile())
-    spool.writelines(iter(lambda: stream.read(1 << 16), b"") if hasattr(stream, "read") else stream)
+    spool.writelines(iter(lambda: stream.read(1 << 16), b"") if hasattr(stream, "read") else map(_view_of, stream))
     if is_path:
         status = os.fstat(stream.fileno())
         if spool.tell() > 0:
