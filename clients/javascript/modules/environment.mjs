@@ -76,6 +76,9 @@ export function ignoreAbsence(error) {
   if (!["ENOENT", "ENOTDIR", "EACCES", "EPERM", "ERR_ACCESS_DENIED"].includes(error.code ?? "")) throw error;
 }
 
+/** Node.js throws instead of answering if its permission model hides the path. @param {string} path */
+export const isPresent = async path => await load("fs").then(fs => fs.existsSync(path)).catch(ignoreAbsence) ?? false;
+
 /** @param {string} path @returns {Promise<string>} */
 export const readIfPresent = async path => await readText(path).catch(ignoreAbsence) ?? "";
 

@@ -1,7 +1,9 @@
 // Finding a saved login.
 
 import { areHttps, DEFAULT_NODE, endpointOf, httpsUrlOf } from "./addresses.mjs";
-import { listIfPresent, load, newKey, readCa, readIfPresent, readText, realPathOf, variable } from "./environment.mjs";
+import {
+  ignoreAbsence, isPresent, listIfPresent, load, newKey, readCa, readIfPresent, readText, realPathOf, variable,
+} from "./environment.mjs";
 import { warn } from "./messages.mjs";
 import { fetchSubject, isDefaultOpen, isLive } from "./probes.mjs";
 import { readRecords, trustedUsers } from "./records.mjs";
@@ -14,7 +16,7 @@ const MAX_SAVED_NODES = 8;
  * What a status says about the nodes.
  * @typedef {{ id: string, apiAddress: string | null, address: string, role: string, version: string, alive: boolean,
  *   computeOnly?: boolean }} Member
- * @typedef {{ node?: { id: string }, nodes: Member[], leader: string | null }} Membership
+ * @typedef {{ node?: { id: string }, nodes: Member[], leader: string | null, clusterId?: string | null }} Membership
  */
 
 /** A cluster's addresses, CA and token, as `jobnode login` saves them for a user, and a node keeps them in its data. */
@@ -43,8 +45,7 @@ export class Login {
       throw new TypeError(`${folder} has no list of HTTPS addresses. Run 'jobnode login' again, or 'jobnode logout'.`);
     }
     login.ca = await readCa(`${folder}/ca.pem`);
-    const { existsSync } = await load("fs");
-    if (existsSync(`${folder}/via`) || existsSync(`${folder}/client`)) {
+    if (await isPresent(`${folder}/via`) || await isPresent(`${folder}/client`)) {
       login.#via = (await readIfPresent(`${folder}/via`)).match(/\S+/g) ?? [];
     }
     return login;
@@ -139,14 +140,14 @@ export class LoginLookup {
 
   /** @returns {Promise<Login | undefined>} */
   async find() {
-    const [{ existsSync }, { resolve }] = await Promise.all([load("fs"), load("path")]);
+    const { resolve } = await load("path");
     const named = this.#data && await realPathOf(this.#data);
     const meant = (await readRecords()).filter(record => !named || record.directory === named);
     const latest = [...new Map(meant.map(record => [record.directory, record])).values()].reverse();
     // The nodes that scripts have deleted must not hide the machine's own.
     this.#records = latest.filter(each => latest.length === 1 || each.port === endpointOf(DEFAULT_NODE).port || !each.isDeleted);
     for await (const folder of this.#listFolders()) {
-      if (!existsSync(`${folder}/nodes`)) continue;
+      if (!await isPresent(`${folder}/nodes`)) continue;
       let reason = await this.#findObjection(folder);
       if (!reason) {
         const login = await Login.read(folder, this.#ofUser.includes(folder));
@@ -197,8 +198,10 @@ export class LoginLookup {
       return namesNode && this.#names.length === 0 ? "JOBNODE_DATA_DIR is set" : undefined;
     }
     if (folder === this.#working && !this.#data) {
-      const { lstatSync } = await load("fs");
-      if (!["jobnode-data", folder].every(path => trustedUsers().has(lstatSync(path).uid))) {
+      const { lstat } = await load("fs/promises");
+      const found = await Promise.all(["jobnode-data", folder].map(path => lstat(path).catch(ignoreAbsence)));
+      if (!found.every(each => each !== undefined)) return "its owner cannot be read, and JOBNODE_DATA_DIR does not name it";
+      if (!found.every(each => trustedUsers().has(each.uid))) {
         return "it belongs to another user, and JOBNODE_DATA_DIR does not name it";
       }
     }
