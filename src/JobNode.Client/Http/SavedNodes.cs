@@ -55,6 +55,32 @@ internal sealed class SavedNodes(SavedLogin login)
         }
     }
 
+    /// <summary>Drops the addresses of a removed node. A login keeps at least one address.</summary>
+    /// <exception cref="IOException">The login cannot be changed.</exception>
+    public static void Forget(SavedLogin login, IEnumerable<string> addresses)
+    {
+        // The files decide, since another instance may have failed to save what it has learned.
+        var saved = new SavedNodes(login);
+        Uri[] removed = NodeAddress.OverHttps(addresses);
+        if (saved._via is { } via && !Array.TrueForAll(via, IsKept))
+        {
+            saved.Replace(Path.Combine(login.Root, SavedLogin.ViaFile), Format(via.Where(IsKept)));
+        }
+
+        string[] kept = Array.FindAll(saved._nodes, IsKept);
+        if (kept.Length == 0)
+        {
+            throw new IOException("it has no other address.");
+        }
+
+        if (kept.Length < saved._nodes.Length)
+        {
+            saved.Replace(Path.Combine(login.Root, SavedLogin.NodesFile), Format(kept));
+        }
+
+        bool IsKept(string node) => !Array.Exists(removed, address => address == NodeAddress.Parse(node, "https"));
+    }
+
     private static string[]? ReadVia(SavedLogin login)
     {
         string path = Path.Combine(login.Root, SavedLogin.ViaFile);

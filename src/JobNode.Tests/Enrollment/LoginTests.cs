@@ -57,6 +57,42 @@ public sealed class LoginTests
         await cluster.SucceedAsync("jobs");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_removal_returns_once_neither_the_status_nor_the_login_has_the_node(bool isSavedAsVia)
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 3);
+        await cluster.UntilPrintedAsync("status", "All is well");
+        int removed = await cluster.Nodes.WaitForLeaderAsync() == 1 ? 2 : 1;
+        string address = cluster.ApiOf(removed);
+        string alias = cluster.ApiOf(0).Replace("127.0.0.1", "localhost");
+        File.WriteAllLines(Path.Combine(cluster.LoginFolder, "via"), isSavedAsVia ? [alias, address] : [alias]);
+        await cluster.Nodes.StopAsync(removed);
+
+        CliRun run = await cluster.RunAsync($"members remove {address}");
+
+        Assert.Contains("is revoked", Succeed(run));
+        Assert.Empty(run.Errors);
+        Assert.DoesNotContain(address, Read(cluster, "nodes"));
+        Assert.Equal(alias, Read(cluster, "via"));
+        Assert.DoesNotContain(address, await cluster.SucceedAsync("members"));
+        Assert.DoesNotContain(address, Read(cluster, "nodes"));
+    }
+
+    [Fact]
+    public async Task Revoking_a_node_that_is_no_member_drops_its_address_from_the_login()
+    {
+        await using SecureCluster cluster = await StartAsync(voters: 1, spares: 1);
+        Succeed(await cluster.JoinAsync(1, cluster.NodeInvitation));
+        File.WriteAllLines(Path.Combine(cluster.LoginFolder, "via"), [cluster.ApiOf(1)]);
+
+        await cluster.SucceedAsync($"members remove {cluster.ApiOf(1)}");
+
+        Assert.Equal(cluster.ApiOf(0), Read(cluster, "nodes"));
+        Assert.Empty(Read(cluster, "via"));
+    }
+
     private static string Read(SecureCluster cluster, string file) =>
         File.ReadAllText(Path.Combine(cluster.LoginFolder, file)).Trim();
 

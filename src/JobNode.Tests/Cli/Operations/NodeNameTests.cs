@@ -129,8 +129,10 @@ public sealed class NodeNameTests
 
     private static async Task<FakeNode> StartClusterAsync()
     {
-        FakeNode node = await FakeNode.StartAsync(http => http.Request.Path.Value switch
+        FakeNode node = null!;
+        node = await FakeNode.StartAsync(http => http.Request.Path.Value switch
         {
+            _ when http.Request.Method == "DELETE" => RemoveLast(node),
             "/livez" => FakeNode.BreaksOff,
             "/clients" => "[]",
             "/jobs" => "{\"jobs\":[],\"nextCursor\":null}",
@@ -139,6 +141,12 @@ public sealed class NodeNameTests
         MemberStatus[] machines = [Machine(1) with { Role = "leader" }, Machine(2), Machine(3) with { Alive = false }];
         node.Status = TestStatus.StatusOf([.. NodeName.Assign(machines)]);
         return node;
+    }
+
+    private static string RemoveLast(FakeNode node)
+    {
+        node.Status = node.Status with { Nodes = [.. node.Status.Nodes.SkipLast(1)] };
+        return Done;
     }
 
     private static MemberStatus Machine(int number) =>

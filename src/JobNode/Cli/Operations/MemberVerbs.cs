@@ -175,7 +175,8 @@ internal static class MemberVerbs
     {
         ClusterStatus status = await MemberLookup.ReadStatusAsync(api, cancellation);
         MemberStatus[] members = MemberLookup.FindAll(status.Nodes, text);
-        string? id = CompleteId(text, members, await ReadCertificatesAsync(api, status, cancellation));
+        List<CertificateView> certificates = await ReadCertificatesAsync(api, status, cancellation);
+        string? id = CompleteId(text, members, certificates);
         if (members is [var only] && only.Id == status.Node.Id && api.Login is { IsOfUser: true })
         {
             // The revocation would cut that node off before it could answer.
@@ -189,6 +190,8 @@ internal static class MemberVerbs
         {
             await api.ChangeAsync(parsed, HttpMethod.Delete, PathOf(MemberLookup.Find(status.Nodes, text)), cancellation);
         }
+
+        await new RemovedNode(name, members, certificates).SettleAsync(parsed, api, cancellation);
     }
 
     /// <returns>Null if the text is neither an ID nor the prefix of a known one.</returns>
