@@ -13,11 +13,14 @@ const MAX_PROBES = 8;
 /** How often a client that is on a discovered address probes the given ones. */
 const RETURN_MS = 30000;
 
+/** The versions whose /livez does not name their cluster: those before 0.36. */
+const WITHOUT_CLUSTER_HEADER = /^0\.([12]?\d|3[0-5])\./;
+
 /**
  * Chooses the address for the next request. The given addresses come first, and define the cluster.
  *
  * Another cluster may listen at a discovered address, as when the given one is a tunnel. So the client moves there only after a
- * probe has found a node ID that it knows.
+ * probe has found a node ID that it knows. That probe has the token, so without TLS, /livez must first name the cluster.
  */
 export class Nodes {
   given;
@@ -27,6 +30,8 @@ export class Nodes {
   #current;
   /** @type {Set<string>} */
   #ids = new Set();
+  /** Its ID, and the addresses of the nodes that are too old to name it. @type {{ id?: string, oldNodes: string[] }} */
+  #cluster = { oldNodes: [] };
   /** @type {Set<string>} */
   #foreign = new Set();
   /** The addresses that have failed in this round. @type {Set<string>} */
@@ -56,7 +61,8 @@ export class Nodes {
 
   /** `addresses` begins with the current one. */
   get known() {
-    return { addresses: [...new Set([this.#current, ...this.given, ...this.#discovered])], given: this.given, ids: this.#ids };
+    const addresses = [...new Set([this.#current, ...this.given, ...this.#discovered])];
+    return { addresses, given: this.given, ids: this.#ids, cluster: this.#cluster };
   }
 
   /** @param {Deadline} limit */
@@ -80,24 +86,27 @@ export class Nodes {
    * Adopts the nodes that may vote. Returns false instead for a status from a discovered address in another cluster.
    * @param {string} reporter @param {Membership} status
    */
-  learn(reporter, { node, nodes, leader }) {
+  learn(reporter, { node, nodes, leader, clusterId }) {
     const ids = [node, ...nodes].flatMap(each => each?.id || []);
     const isSameCluster = ids.some(id => this.#ids.has(id));
     if (!isSameCluster && !this.given.includes(reporter)) {
-      if (!this.#foreign.has(reporter)) warn(`${reporter} belongs to another cluster, so it is not used.`);
-      this.#foreign.add(reporter);
+      this.#warnOfForeign(reporter);
       return false;
     }
     const advertised = nodes.filter(each => !each.computeOnly).map(each => each.apiAddress ?? "");
     // A node that was given for HTTPS must not get the token over HTTP, because another one has answered that way.
     const others = advertised.filter(address => address && !this.given.includes(httpsUrlOf(address)));
-    const addresses = others.map(address => urlOf(address, new URL(reporter).protocol));
+    const { protocol } = new URL(reporter), addresses = others.map(address => urlOf(address, protocol));
+    const old = nodes.filter(each => WITHOUT_CLUSTER_HEADER.test(each.version));
+    const oldNodes = old.flatMap(each => each.apiAddress ? urlOf(each.apiAddress, protocol) : []);
     // A node without a leader, or a new leader, may not know every node yet.
     const isPartial = !leader || nodes.length === 0 || !advertised.every(Boolean);
     if (isSameCluster && isPartial) {
       ids.push(...this.#ids);
+      oldNodes.push(...this.#cluster.oldNodes.filter(address => !addresses.includes(address) && !oldNodes.includes(address)));
       addresses.push(...this.#discovered);
     }
+    this.#cluster = { id: clusterId ?? (isSameCluster ? this.#cluster.id : undefined), oldNodes };
     this.#ids = new Set(ids);
     this.#discovered = [...new Set(addresses)].filter(address => !this.given.includes(address));
     return true;
@@ -162,10 +171,27 @@ export class Nodes {
 
   /** Returns the address if it may be used, and throws otherwise. @param {string} node */
   async #probe(node) {
+    if (!await this.#mayGetToken(node)) throw new Error(`${node} has not named this cluster.`);
     // After a timeout, the `fetch` of Node.js would keep connecting, and thus keep the process alive.
     const isFresh = true, request = { method: "GET", timeoutMs: PROBE_MS };
     const { response, json } = await this.http.send(`${node}/status`, { accept: "application/json" }, request, isFresh);
     if (!response.ok || !this.learn(node, json)) throw new Error(`${node} is not a node of this cluster.`);
     return node;
+  }
+
+  /** The thread that renews leases has the same rule. @param {string} node @returns {Promise<boolean>} */
+  async #mayGetToken(node) {
+    if (!this.http.hasToken || node.startsWith("https:") || this.given.includes(node)) return true;
+    const headers = await this.http.askAnonymously(`${node}/livez`, PROBE_MS);
+    const named = headers.get("Jobnode-Cluster"), { id, oldNodes } = this.#cluster;
+    if (!named || !id) return oldNodes.includes(node) && headers.get("Jobnode-Node") !== null;
+    if (named !== id) this.#warnOfForeign(node);
+    return named === id;
+  }
+
+  /** @param {string} node */
+  #warnOfForeign(node) {
+    if (!this.#foreign.has(node)) warn(`${node} belongs to another cluster, so it is not used.`);
+    this.#foreign.add(node);
   }
 }

@@ -10,7 +10,7 @@ export const UNSTARTED = -1;
 export const NOTHING_TO_RETURN = -2;
 
 // A worker thread that renews leases while the program blocks the event loop. Each message resets the timer of the lease that it
-// names. Like the main thread, it uses a discovered address only if the status there has a known node ID, and it trusts
+// names. It checks a discovered address as `Nodes` does, before it sends the token or a request there, and it trusts
 // the same certificates. For a message with `states`, it hands back the results that wait or have failed. For one with a `claim`,
 // it repeats a pull whose response the main thread cannot read, and hands back its results.
 //
@@ -19,7 +19,14 @@ export const NOTHING_TO_RETURN = -2;
 export const RENEWER_SOURCE = `
   const read = (url, options, body) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
     .request(url, options, resolve).on("error", reject).end(body))
-    .then(async response => ({ isOk: response.statusCode < 300, text: await require("node:stream/consumers").text(response) }));
+    .then(async response => ({
+      isOk: response.statusCode < 300, headers: response.headers, text: await require("node:stream/consumers").text(response),
+    }));
+  const namesCluster = async (address, { id, oldNodes }) => {
+    const options = { agent: false, autoSelectFamily: true, signal: AbortSignal.timeout(${PROBE_MS}) };
+    const { headers } = await read(address + "/livez", options), named = headers["jobnode-cluster"];
+    return named && id ? named === id : oldNodes.includes(address) && "jobnode-node" in headers;
+  };
   const timers = new Map();
   require("node:worker_threads").parentPort.on("message", message => {
     const { name, method, path, addresses, given, ids, headers, ca, named, checksName, everyMs, jobs, states, claim } = message;
@@ -30,6 +37,8 @@ export const RENEWER_SOURCE = `
       };
       const options = { headers: Object.fromEntries(headers), ca, checkServerIdentity, agent: false, autoSelectFamily: true };
       if (!given.includes(address)) {
+        const exposesToken = address.startsWith("http:") && "Authorization" in options.headers;
+        if (exposesToken && !await namesCluster(address, message.cluster)) return false;
         const probe = await read(address + "/status", { ...options, signal: AbortSignal.timeout(${PROBE_MS}) });
         const { node, nodes } = JSON.parse(probe.text);
         if (![node, ...nodes].some(({ id }) => ids.has(id))) return false;

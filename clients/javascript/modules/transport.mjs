@@ -160,6 +160,15 @@ export class Http {
   }
 
   /**
+   * Returns the headers of a GET that has no token. Only a browser follows its redirects.
+   * @param {string} url @param {number} timeoutMs @returns {Promise<Head["headers"]>}
+   */
+  async askAnonymously(url, timeoutMs) {
+    const request = { method: "GET", isText: true, timeoutMs }, isFresh = true;
+    return (await this.#exchange(url, { accept: "application/json" }, request, isFresh)).response.headers;
+  }
+
+  /**
    * Prefers `fetch`, since a program may have given it a proxy or a mock. But it cannot trust one CA without affecting the whole
    * program, or promise a new connection.
    * @param {string} url @param {Record<string, string>} headers @param {Outgoing} outgoing @param {boolean} isFresh

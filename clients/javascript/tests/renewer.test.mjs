@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
+import http from "node:http";
 import { createRequire } from "node:module";
 import net from "node:net";
 import { test } from "node:test";
@@ -58,3 +59,35 @@ test("a slow answer still counts after the next address has been tried", options
   response.end('[{"id":"a"}]');
   assert.equal((await slow.next()).request.url, "/nack?unstarted=true");
 });
+
+/**
+ * Starts a learned address without TLS, whose status has a known node ID, and records each request's path and token.
+ * @param {import("node:test").TestContext} t @param {Record<string, string>} headers those of its responses
+ */
+async function startLearned(t, headers) {
+  /** @type {string[]} */
+  const heard = [];
+  const { server, url } = await listen(t, http.createServer((request, response) => {
+    heard.push(`${request.url} ${request.headers.authorization ?? "-"}`);
+    response.writeHead(200, headers).end('{"node":{"id":"a"},"nodes":[]}');
+    if (request.url === "/renew") server.emit("renewed");
+  }));
+  return { server, heard, url: url.replace("https:", "http:") };
+}
+
+for (const [name, headers, isOld, isTrusted] of /** @type {[string, Record<string, string>, boolean, boolean][]} */ ([
+  ["a node of the cluster", { "Jobnode-Cluster": "ours" }, false, true],
+  ["a node of 0.35", { "Jobnode-Node": "a" }, true, true],
+  ["another program", {}, true, false],
+  ["another cluster", { "Jobnode-Cluster": "theirs", "Jobnode-Node": "a" }, true, false],
+  ["an old node in place of a new one", { "Jobnode-Node": "a" }, false, false],
+])) {
+  test(`at a learned address without TLS, ${name} gets ${isTrusted ? "the" : "no"} token`, options, async t => {
+    const learned = await startLearned(t, headers), last = await startNode(t);
+    const cluster = { id: "ours", oldNodes: isOld ? [learned.url] : [] };
+    const target = { given: [last.url], ids: new Set("a"), cluster, headers: [["Authorization", "secret"]] };
+    startTask(t, [learned, last], { everyMs: 3000, ...target });
+    await Promise.race([once(learned.server, "renewed"), last.next()]);
+    assert.deepEqual(learned.heard, ["/livez -", ...isTrusted ? ["/status secret", "/renew secret"] : []]);
+  });
+}

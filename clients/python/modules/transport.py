@@ -124,6 +124,11 @@ class _Http:
             if body:
                 body.seek(start)
 
+    def ask_anonymously(self, url: str, timeout: float) -> http.client.HTTPMessage:
+        """Returns the headers of a GET that has no token, and follows no redirect."""
+        headers = {"Accept": "application/json"}
+        return self._exchange("GET", url, headers, None, timeout, None, may_reuse=False, is_named=False).headers
+
     def _exchange(
         self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None, timeout: float, abort: _Abort | None,
         may_reuse: bool, is_named: bool,

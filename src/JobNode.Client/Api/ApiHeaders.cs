@@ -5,6 +5,12 @@ internal static class ApiHeaders
 {
     public const string IdempotencyKey = "Idempotency-Key";
 
+    /// <summary>On every API response: the API address of the node that sent it.</summary>
+    public const string Node = "Jobnode-Node";
+
+    /// <summary>On the response of <c>/livez</c>: the ID of the node's cluster, once it has one.</summary>
+    public const string Cluster = "Jobnode-Cluster";
+
     /// <summary>This and its answer are those of RFC 7240.</summary>
     public const string Prefer = "Prefer";
     public const string PreferenceApplied = "Preference-Applied";

@@ -9,13 +9,15 @@ namespace JobNode.Client.Api;
 /// <param name="Nodes">All nodes known to the leader.</param>
 /// <param name="EtaSeconds">Estimated seconds until the queue is empty; null if unknown.</param>
 /// <param name="Verdict">The node's summary of the cluster's health.</param>
+/// <param name="ClusterId">Null until the node has joined a cluster.</param>
 internal sealed record StatusResponse(
     NodeStatus Node,
     string? Leader,
     QueueStatus Queue,
     IReadOnlyList<MemberStatus> Nodes,
     double? EtaSeconds,
-    VerdictResponse? Verdict);
+    VerdictResponse? Verdict,
+    string? ClusterId = null);
 
 /// <summary>The parts of a status's verdict that a client reads.</summary>
 internal sealed record VerdictResponse(string Health, string Headline, string Detail, IReadOnlyList<string> Findings)

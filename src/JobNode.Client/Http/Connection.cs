@@ -37,7 +37,7 @@ internal sealed class Connection : IDisposable
         _findLogin = settings.FindLogin;
         _firstTransport = new HttpTransport(settings);
         _transport = _firstTransport;
-        Nodes = new FailoverList(settings, ProbeAsync);
+        Nodes = new FailoverList(settings, ProbeAsync, GreetAsync);
         Time = settings.Time;
         Warn = settings.Warn;
     }
@@ -96,7 +96,7 @@ internal sealed class Connection : IDisposable
             if (found.Login is not null && _transport == _firstTransport)
             {
                 _transport = new HttpTransport(found);
-                Nodes = new FailoverList(found, ProbeAsync);
+                Nodes = new FailoverList(found, ProbeAsync, GreetAsync);
             }
         }
     }
@@ -207,6 +207,20 @@ internal sealed class Connection : IDisposable
                 await _transport.SendAsync(node, StatusRequest, Responses.ReadTextAsync, timeout.Token).ConfigureAwait(false));
         }
         catch (Exception error) when (error is JobNodeException or OperationCanceledException or ObjectDisposedException)
+        {
+            return null;
+        }
+    }
+
+    /// <returns>Null if no node answers in time.</returns>
+    private async Task<NodeGreeting?> GreetAsync(Uri node)
+    {
+        using var timeout = new CancellationTokenSource(ProbeTimeout, Time);
+        try
+        {
+            return await _transport.GreetAsync(node, timeout.Token).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is OperationCanceledException or ObjectDisposedException)
         {
             return null;
         }

@@ -8,16 +8,21 @@ namespace JobNode.Client.Http;
 /// <remarks>
 /// An advertised address may be private to the cluster's network, or lead to another cluster from here, as 127.0.0.1 does at the
 /// end of a tunnel. So it is used only after its own status has shown a node ID of this cluster. A given address needs no such
-/// proof: whatever cluster it leads to is the user's, also after a restore.
+/// proof: whatever cluster it leads to is the user's, also after a restore. The request for a status has the token, so without
+/// TLS, an advertised address must first name the cluster in its greeting.
 /// </remarks>
 /// <param name="settings">Has the given addresses.</param>
 /// <param name="probe">Returns the status at an address, or null if it gives none in time.</param>
-internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<StatusResponse?>> probe)
+/// <param name="greet">Asks an address without the token. Returns null if no node answers in time.</param>
+internal sealed class FailoverList(
+    ConnectionSettings settings, Func<Uri, Task<StatusResponse?>> probe, Func<Uri, Task<NodeGreeting?>> greet)
 {
     private const int MaxDiscoveredProbes = 8;
 
     /// <summary>How often a client that uses a discovered address checks whether a given one is back.</summary>
     private static readonly TimeSpan ReturnInterval = TimeSpan.FromSeconds(30);
+
+    private static readonly Version FirstToNameCluster = new(0, 36);
 
     /// <summary>Guards the fields below. Nothing is called under it.</summary>
     private readonly Lock _lock = new();
@@ -27,6 +32,10 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
     /// <summary>The next to probe come first.</summary>
     private Uri[] _discovered = [];
     private HashSet<string> _nodeIds = [];
+    private string? _clusterId;
+
+    /// <summary>The addresses of the nodes that are too old to name their cluster in a greeting.</summary>
+    private HashSet<Uri> _oldNodes = [];
     private Uri _current = settings.Nodes[0];
 
     /// <summary>Completes when the search that a failure has begun is over.</summary>
@@ -94,9 +103,9 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
         if (!IsGiven(reporter) && (isOtherCluster || _nodeIds.Count == 0))
         {
             // A node that has not joined a cluster yet may still be one of ours.
-            if (status.Leader is not null && MarkForeign(reporter))
+            if (status.Leader is not null)
             {
-                settings.Warn($"the cluster advertises {name}, but from here that is a node of another cluster. It is not used.");
+                WarnOfForeign(reporter);
             }
 
             return false;
@@ -131,31 +140,84 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
                 .Select(address => NodeAddress.Parse(address, reporter.Scheme)).OfType<Uri>().Except(given),
         ];
 
+        HashSet<Uri> oldNodes =
+        [
+            .. mayVote.Where(IsOld).Select(node => node.ApiAddress).OfType<string>()
+                .Select(address => NodeAddress.Parse(address, reporter.Scheme)).OfType<Uri>(),
+        ];
+
         // A new leader may not know every address yet, so keep the old ones until it does.
         bool isComplete = status.Leader is not null && mayVote.Length > 0 && mayVote.All(node => node.ApiAddress is not null);
         lock (_lock)
         {
             _given = given;
+            _clusterId = isOtherCluster ? status.ClusterId : status.ClusterId ?? _clusterId;
             if (isComplete || isOtherCluster)
             {
                 _discovered = [.. _discovered.Intersect(advertised).Union(advertised)];
                 _nodeIds = ids;
+                _oldNodes = oldNodes;
             }
             else
             {
                 _discovered = [.. _discovered.Union(advertised)];
                 _nodeIds = [.. _nodeIds, .. ids];
+                _oldNodes = [.. _oldNodes.Except(advertised), .. oldNodes];
             }
         }
     }
 
-    /// <returns>Whether this is news.</returns>
-    private bool MarkForeign(Uri node)
+    private static bool IsOld(MemberStatus node) =>
+        Version.TryParse(node.Version?.Split('-', '+')[0], out Version? version) && version < FirstToNameCluster;
+
+    /// <summary>Warns once of each address.</summary>
+    private void WarnOfForeign(Uri node)
     {
         lock (_lock)
         {
-            return _foreign.Add(node);
+            if (!_foreign.Add(node))
+            {
+                return;
+            }
         }
+
+        settings.Warn(
+            $"the cluster advertises {NodeAddress.NameOf(node)}, but from here that is a node of another cluster. "
+            + "It is not used.");
+    }
+
+    /// <returns>Null if the address gives no status in time, or must not get the token.</returns>
+    private async Task<StatusResponse?> ProbeAsync(Uri node)
+    {
+        bool hasToken = settings.Token is not null || settings.ReadToken is not null;
+        bool exposesToken = hasToken && node.Scheme == Uri.UriSchemeHttp && !IsGiven(node);
+        if (exposesToken && !await NamesClusterAsync(node).ConfigureAwait(false))
+        {
+            return null;
+        }
+
+        return await probe(node).ConfigureAwait(false);
+    }
+
+    private async Task<bool> NamesClusterAsync(Uri node)
+    {
+        if (await greet(node).ConfigureAwait(false) is not { } greeting)
+        {
+            return false;
+        }
+
+        if (greeting.ClusterId is null || _clusterId is not { } known)
+        {
+            return _oldNodes.Contains(node);
+        }
+
+        if (greeting.ClusterId != known)
+        {
+            WarnOfForeign(node);
+            return false;
+        }
+
+        return true;
     }
 
     private bool IsReturnDue()
@@ -205,7 +267,7 @@ internal sealed class FailoverList(ConnectionSettings settings, Func<Uri, Task<S
     /// <summary>Probes all candidates at once, and returns the first that has a leader, or else the first that answers.</summary>
     private async Task<Uri?> FindAsync(Uri[] candidates, bool needsLeader)
     {
-        Task<StatusResponse?>[] probes = [.. candidates.Select(probe)];
+        Task<StatusResponse?>[] probes = [.. candidates.Select(ProbeAsync)];
         Uri? leaderless = null;
         for (int i = 0; i < candidates.Length; i++)
         {

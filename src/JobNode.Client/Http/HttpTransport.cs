@@ -8,6 +8,10 @@ namespace JobNode.Client.Http;
 /// <summary>Reads a successful response.</summary>
 internal delegate Task<T> ResponseReader<T>(HttpResponseMessage response, CancellationToken cancellation);
 
+/// <summary>What a node tells a caller without a token.</summary>
+/// <param name="ClusterId">Null before 0.36, and until the node has joined a cluster.</param>
+internal sealed record NodeGreeting(string? ClusterId);
+
 /// <summary>Sends one request to one address, once. It owns the connections and the token.</summary>
 internal sealed class HttpTransport : IDisposable
 {
@@ -56,6 +60,28 @@ internal sealed class HttpTransport : IDisposable
         catch (JobNodeException failure) when (ConcernsOrigin(failure))
         {
             throw WithOrigin(failure);
+        }
+    }
+
+    /// <summary>Asks <c>/livez</c> without the token, and follows no redirect.</summary>
+    /// <returns>Null if no node answers there.</returns>
+    public async Task<NodeGreeting?> GreetAsync(Uri node, CancellationToken cancellation)
+    {
+        using HttpRequestMessage message = CreateMessage(new Uri(node, "livez"), Request.Get("/livez"), token: null);
+        try
+        {
+            using HttpResponseMessage response = await ClientOf(node)
+                .SendAsync(message, HttpCompletionOption.ResponseHeadersRead, cancellation).ConfigureAwait(false);
+            if (response.Headers.TryGetValues(ApiHeaders.Cluster, out IEnumerable<string>? ids))
+            {
+                return new NodeGreeting(ids.First());
+            }
+
+            return response.Headers.Contains(ApiHeaders.Node) ? new NodeGreeting(ClusterId: null) : null;
+        }
+        catch (Exception error) when (error is HttpRequestException or SocketException || Failures.IsFromResilienceHandler(error))
+        {
+            return null;
         }
     }
 

@@ -18,7 +18,7 @@ public sealed class FailoverListTests
             Warn = Assert.Fail,
             Time = time,
         };
-        var nodes = new FailoverList(settings, _ => Task.FromResult<StatusResponse?>(StatusOf("a")));
+        var nodes = new FailoverList(settings, _ => Task.FromResult<StatusResponse?>(StatusOf("a")), NeverGreetAsync);
         nodes.TryAdopt(nodes.Current, StatusOf("a", "b"));
 
         nodes.RefreshIfDue();
@@ -38,7 +38,7 @@ public sealed class FailoverListTests
             Warn = Assert.Fail,
             Time = new ManualClock(),
         };
-        var nodes = new FailoverList(settings, _ => Task.FromResult<StatusResponse?>(null));
+        var nodes = new FailoverList(settings, _ => Task.FromResult<StatusResponse?>(null), NeverGreetAsync);
 
         nodes.TryAdopt(nodes.Current, StatusOf("127.0.0.1", "b"));
 
@@ -54,6 +54,29 @@ public sealed class FailoverListTests
         Assert.Equal(argument, NodeAddress.ToArgument(address, scheme));
         Assert.Equal(scheme, NodeAddress.ParseGiven(argument, hasCa: false, hasToken: true)![0].Scheme);
     }
+
+    [Theory]
+    [InlineData("https", "secret")]
+    [InlineData("http", null)]
+    public async Task A_learned_address_needs_no_greeting_with_TLS_or_without_a_token(string scheme, string? token)
+    {
+        var settings = new ConnectionSettings
+        {
+            Nodes = [new Uri($"{scheme}://a:5000/")],
+            Token = token,
+            Names = SettingNames.OfLibrary,
+            Warn = Assert.Fail,
+            Time = new ManualClock(),
+        };
+        var nodes = new FailoverList(settings, _ => Task.FromResult<StatusResponse?>(StatusOf("b", "a")), NeverGreetAsync);
+        nodes.TryAdopt(nodes.Current, StatusOf("a", "b"));
+
+        nodes.FailOver(nodes.Current);
+
+        Assert.Equal("b", (await nodes.ChooseAsync(CancellationToken.None)).Host);
+    }
+
+    private static Task<NodeGreeting?> NeverGreetAsync(Uri node) => throw new InvalidOperationException($"{node} is greeted.");
 
     private static StatusResponse StatusOf(params string[] addresses)
     {

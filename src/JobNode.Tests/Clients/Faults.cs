@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using JobNode.Client.Api;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Clients;
@@ -47,6 +48,14 @@ internal static class Faults
     };
 
     public static Fault UnknownParameter { get; } = Problem(400, "parameter-invalid", "Unknown parameter \"run\": omit it.");
+
+    /// <summary>A node answers that does not name its cluster, as before 0.36.</summary>
+    public static Fault UnnamedCluster { get; } = async (http, forward) =>
+    {
+        byte[] body = await forward();
+        http.Response.Headers.Remove(ApiHeaders.Cluster);
+        await http.Response.Body.WriteAsync(body, http.RequestAborted);
+    };
 
     /// <summary>The request is forwarded once the task has ended.</summary>
     public static Fault HeldUntil(Task release) => async (http, forward) =>

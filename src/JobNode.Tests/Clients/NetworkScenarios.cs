@@ -219,7 +219,53 @@ public abstract class NetworkScenarios(OneNode node) : HandlerScenarios(node)
         await follower.UntilMoreRequestsAsync(discovered);
 
         await follower.FinishAsync();
-        Assert.True(discovered.Requests[0].IsStatus);
+        Assert.Equal(["/livez", "/status"], discovered.Requests.Take(2).Select(request => request.Path));
+        Assert.All(discovered.Requests, request => Assert.Equal(request.IsLivez, request.Authorization.Length == 0));
+    }
+
+    [Theory]
+    [InlineData("0.35.0")]
+    [InlineData("0.34.2")]
+    public async Task A_discovered_node_that_is_listed_as_too_old_to_name_its_cluster_is_used(string version)
+    {
+        ScriptedProxy discovered = await StartPeerAsync();
+        Given.Members = [.. Given.Members.Select(member => member with { Version = version })];
+        discovered.Script = _ => Faults.UnnamedCluster;
+        Follower follower = await FollowAsync(consumes: false);
+
+        Given.Script = _ => Faults.Reset;
+        await follower.UntilMoreRequestsAsync(discovered);
+
+        await follower.FinishAsync();
+    }
+
+    [Theory]
+    [InlineData("another program", "0.36.0")]
+    [InlineData("another program", "0.35.0")]
+    [InlineData("another cluster", "0.36.0")]
+    [InlineData("another cluster", "0.35.0")]
+    [InlineData("an old node", "0.36.0")]
+    [InlineData("a redirect to the cluster", "0.36.0")]
+    public async Task A_discovered_address_that_does_not_name_the_cluster_gets_no_token(string listener, string listedVersion)
+    {
+        ScriptedProxy stranger = await StartProxyAsync();
+        ScriptedProxy unlisted = await StartProxyAsync();
+        unlisted.Members = Given.Members = [new Member("00000000000000b1", stranger.Address, listedVersion)];
+        stranger.Script = _ => listener switch
+        {
+            "another program" => Faults.ErrorPage(200),
+            "an old node" => Faults.UnnamedCluster,
+            "a redirect to the cluster" => Faults.Redirect(307, unlisted.Address),
+            _ => null,
+        };
+        Follower follower = await FollowAsync(consumes: true);
+
+        Given.Script = _ => Faults.Reset;
+        await follower.UntilAsync(() => stranger.Requests.Count > 1, "the discovered address is probed twice");
+        Given.Script = _ => null;
+
+        await follower.FinishAsync();
+        Assert.All(stranger.Requests, request => Assert.Empty(request.Authorization));
     }
 
     [Fact]
@@ -227,7 +273,7 @@ public abstract class NetworkScenarios(OneNode node) : HandlerScenarios(node)
     {
         ScriptedProxy refusing = await StartPeerAsync();
         ScriptedProxy healthy = await StartPeerAsync();
-        refusing.Script = request => request.IsStatus ? null : Faults.Problem(503, "no-quorum", "There is no leader.");
+        refusing.Script = request => request.IsProbe ? null : Faults.Problem(503, "no-quorum", "There is no leader.");
         healthy.Script = _ => refusing.WorkRequests == 0 ? Faults.Reset : null;
         Follower follower = await FollowAsync(consumes: false);
 
@@ -322,8 +368,9 @@ public abstract class NetworkScenarios(OneNode node) : HandlerScenarios(node)
         Follower follower = await FollowAsync(consumes: true);
 
         await File.WriteAllTextAsync(TokenFile, $"{Rotated}\n");
-        discovered.Script = request =>
-            request.Authorization == $"Bearer {Rotated}" ? null : Faults.Problem(401, "token-needed", "The token is unknown.");
+        discovered.Script = request => request.IsLivez || request.Authorization == $"Bearer {Rotated}"
+            ? null
+            : Faults.Problem(401, "token-needed", "The token is unknown.");
         Given.Script = isGivenDown ? _ => Faults.Reset : discovered.Script;
         await follower.UntilMoreRequestsAsync(isGivenDown ? discovered : Given, 2);
 

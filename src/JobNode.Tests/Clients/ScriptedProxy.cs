@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json.Nodes;
+using JobNode.Client.Api;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
@@ -42,6 +43,10 @@ internal sealed record ProxiedRequest(string Method, string Path, string Body)
 
     public bool IsStatus => Path == "/status";
 
+    public bool IsLivez => Path == "/livez";
+
+    public bool IsProbe => IsStatus || IsLivez;
+
     public bool IsPull => Path == "/pullCompleted";
 
     public bool IsNack => Path == "/nack";
@@ -71,13 +76,16 @@ internal sealed class ScriptedProxy : IAsyncDisposable
     /// <summary>The nodes of its cluster. The first is the one that responds.</summary>
     public IReadOnlyList<Member> Members { get; set; } = [];
 
+    /// <summary>The lowest node ID stands for that of the founder.</summary>
+    private string ClusterId => Members.Select(member => member.Id).Min(StringComparer.Ordinal)!;
+
     /// <summary>Returns null to forward the request.</summary>
     public Func<ProxiedRequest, Fault?> Script { get; set; } = _ => null;
 
     public IReadOnlyList<ProxiedRequest> Requests => [.. _requests];
 
     /// <summary>Counts the requests that are neither for discovery nor probes.</summary>
-    public int WorkRequests => _requests.Count(request => !request.IsStatus);
+    public int WorkRequests => _requests.Count(request => !request.IsProbe);
 
     /// <param name="node">A client whose base address is the real node.</param>
     public static async Task<ScriptedProxy> StartAsync(HttpClient node)
@@ -148,6 +156,11 @@ internal sealed class ScriptedProxy : IAsyncDisposable
             }
         }
 
+        if (response.Headers.Contains(ApiHeaders.Cluster))
+        {
+            http.Response.Headers[ApiHeaders.Cluster] = ClusterId;
+        }
+
         byte[] content = await response.Content.ReadAsByteArrayAsync(http.RequestAborted);
         return http.Request.Path == "/status" ? RewriteStatus(content) : content;
     }
@@ -159,6 +172,7 @@ internal sealed class ScriptedProxy : IAsyncDisposable
         JsonNode real = status["nodes"]![0]!;
         status["node"] = Describe(members[0], status["node"]!);
         status["nodes"] = new JsonArray([.. members.Select(member => Describe(member, real))]);
+        status["clusterId"] = ClusterId;
         status["leader"] = members[0].ApiAddress;
         return Encoding.UTF8.GetBytes(status.ToJsonString());
     }

@@ -37,6 +37,7 @@ internal static class ApiRegistration
             .AllowAnyHeader()
             .WithExposedHeaders(
                 ClusterHeaders.Node,
+                ApiHeaders.Cluster,
                 JobEndpoints.ReplayedHeader,
                 JobEndpoints.WarningHeader,
                 ApiHeaders.PreferenceApplied,

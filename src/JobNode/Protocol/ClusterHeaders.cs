@@ -1,10 +1,12 @@
+using JobNode.Client.Api;
+
 namespace JobNode.Protocol;
 
 /// <summary>HTTP headers that nodes exchange.</summary>
 internal static class ClusterHeaders
 {
     /// <summary>On every API response: the API address of the node that sent it.</summary>
-    public const string Node = "Jobnode-Node";
+    public const string Node = ApiHeaders.Node;
 
     /// <summary>On every request between nodes: the sender's cluster ID.</summary>
     public const string ClusterId = "X-Jobnode-History";

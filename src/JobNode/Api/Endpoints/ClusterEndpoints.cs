@@ -71,7 +71,16 @@ internal static class ClusterEndpoints
         checks.MapMethods("/readyz/voter", ["OPTIONS"], CheckVoter).ExcludeFromDescription();
     }
 
-    private static IResult CheckAlive() => Results.Text("alive\n");
+    /// <summary>Names the cluster, so that a client without TLS knows who is here before it sends its token.</summary>
+    private static IResult CheckAlive(HttpContext http, ClusterIdentity cluster)
+    {
+        if (cluster.Id is { Length: > 0 } id)
+        {
+            http.Response.Headers[ApiHeaders.Cluster] = id;
+        }
+
+        return Results.Text("alive\n");
+    }
 
     private static IResult CheckReady(NodeConditions conditions) => ReadyUnless(conditions.NotReadyReason);
 
