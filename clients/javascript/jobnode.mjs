@@ -88,6 +88,9 @@ function ignoreAbsence(error) {
   if (!["ENOENT", "ENOTDIR", "EACCES", "EPERM", "ERR_ACCESS_DENIED"].includes(error.code ?? "")) throw error;
 }
 
+/** Node.js throws instead of answering if its permission model hides the path. @param {string} path */
+const isPresent = async path => await load("fs").then(fs => fs.existsSync(path)).catch(ignoreAbsence) ?? false;
+
 /** @param {string} path @returns {Promise<string>} */
 const readIfPresent = async path => await readText(path).catch(ignoreAbsence) ?? "";
 
@@ -774,7 +777,7 @@ const MAX_SAVED_NODES = 8;
  * What a status says about the nodes.
  * @typedef {{ id: string, apiAddress: string | null, address: string, role: string, version: string, alive: boolean,
  *   computeOnly?: boolean }} Member
- * @typedef {{ node?: { id: string }, nodes: Member[], leader: string | null }} Membership
+ * @typedef {{ node?: { id: string }, nodes: Member[], leader: string | null, clusterId?: string | null }} Membership
  */
 
 /** A cluster's addresses, CA and token, as `jobnode login` saves them for a user, and a node keeps them in its data. */
@@ -803,8 +806,7 @@ class Login {
       throw new TypeError(`${folder} has no list of HTTPS addresses. Run 'jobnode login' again, or 'jobnode logout'.`);
     }
     login.ca = await readCa(`${folder}/ca.pem`);
-    const { existsSync } = await load("fs");
-    if (existsSync(`${folder}/via`) || existsSync(`${folder}/client`)) {
+    if (await isPresent(`${folder}/via`) || await isPresent(`${folder}/client`)) {
       login.#via = (await readIfPresent(`${folder}/via`)).match(/\S+/g) ?? [];
     }
     return login;
@@ -899,14 +901,14 @@ class LoginLookup {
 
   /** @returns {Promise<Login | undefined>} */
   async find() {
-    const [{ existsSync }, { resolve }] = await Promise.all([load("fs"), load("path")]);
+    const { resolve } = await load("path");
     const named = this.#data && await realPathOf(this.#data);
     const meant = (await readRecords()).filter(record => !named || record.directory === named);
     const latest = [...new Map(meant.map(record => [record.directory, record])).values()].reverse();
     // The nodes that scripts have deleted must not hide the machine's own.
     this.#records = latest.filter(each => latest.length === 1 || each.port === endpointOf(DEFAULT_NODE).port || !each.isDeleted);
     for await (const folder of this.#listFolders()) {
-      if (!existsSync(`${folder}/nodes`)) continue;
+      if (!await isPresent(`${folder}/nodes`)) continue;
       let reason = await this.#findObjection(folder);
       if (!reason) {
         const login = await Login.read(folder, this.#ofUser.includes(folder));
@@ -957,8 +959,10 @@ class LoginLookup {
       return namesNode && this.#names.length === 0 ? "JOBNODE_DATA_DIR is set" : undefined;
     }
     if (folder === this.#working && !this.#data) {
-      const { lstatSync } = await load("fs");
-      if (!["jobnode-data", folder].every(path => trustedUsers().has(lstatSync(path).uid))) {
+      const { lstat } = await load("fs/promises");
+      const found = await Promise.all(["jobnode-data", folder].map(path => lstat(path).catch(ignoreAbsence)));
+      if (!found.every(each => each !== undefined)) return "its owner cannot be read, and JOBNODE_DATA_DIR does not name it";
+      if (!found.every(each => trustedUsers().has(each.uid))) {
         return "it belongs to another user, and JOBNODE_DATA_DIR does not name it";
       }
     }
@@ -1022,11 +1026,14 @@ const MAX_PROBES = 8;
 /** How often a client that is on a discovered address probes the given ones. */
 const RETURN_MS = 30000;
 
+/** The versions whose /livez does not name their cluster: those before 0.36. */
+const WITHOUT_CLUSTER_HEADER = /^0\.([12]?\d|3[0-5])\./;
+
 /**
  * Chooses the address for the next request. The given addresses come first, and define the cluster.
  *
  * Another cluster may listen at a discovered address, as when the given one is a tunnel. So the client moves there only after a
- * probe has found a node ID that it knows.
+ * probe has found a node ID that it knows. That probe has the token, so without TLS, /livez must first name the cluster.
  */
 class Nodes {
   given;
@@ -1036,6 +1043,8 @@ class Nodes {
   #current;
   /** @type {Set<string>} */
   #ids = new Set();
+  /** Its ID, and the addresses of the nodes that are too old to name it. @type {{ id?: string, oldNodes: string[] }} */
+  #cluster = { oldNodes: [] };
   /** @type {Set<string>} */
   #foreign = new Set();
   /** The addresses that have failed in this round. @type {Set<string>} */
@@ -1065,7 +1074,8 @@ class Nodes {
 
   /** `addresses` begins with the current one. */
   get known() {
-    return { addresses: [...new Set([this.#current, ...this.given, ...this.#discovered])], given: this.given, ids: this.#ids };
+    const addresses = [...new Set([this.#current, ...this.given, ...this.#discovered])];
+    return { addresses, given: this.given, ids: this.#ids, cluster: this.#cluster };
   }
 
   /** @param {Deadline} limit */
@@ -1089,24 +1099,27 @@ class Nodes {
    * Adopts the nodes that may vote. Returns false instead for a status from a discovered address in another cluster.
    * @param {string} reporter @param {Membership} status
    */
-  learn(reporter, { node, nodes, leader }) {
+  learn(reporter, { node, nodes, leader, clusterId }) {
     const ids = [node, ...nodes].flatMap(each => each?.id || []);
     const isSameCluster = ids.some(id => this.#ids.has(id));
     if (!isSameCluster && !this.given.includes(reporter)) {
-      if (!this.#foreign.has(reporter)) warn(`${reporter} belongs to another cluster, so it is not used.`);
-      this.#foreign.add(reporter);
+      this.#warnOfForeign(reporter);
       return false;
     }
     const advertised = nodes.filter(each => !each.computeOnly).map(each => each.apiAddress ?? "");
     // A node that was given for HTTPS must not get the token over HTTP, because another one has answered that way.
     const others = advertised.filter(address => address && !this.given.includes(httpsUrlOf(address)));
-    const addresses = others.map(address => urlOf(address, new URL(reporter).protocol));
+    const { protocol } = new URL(reporter), addresses = others.map(address => urlOf(address, protocol));
+    const old = nodes.filter(each => WITHOUT_CLUSTER_HEADER.test(each.version));
+    const oldNodes = old.flatMap(each => each.apiAddress ? urlOf(each.apiAddress, protocol) : []);
     // A node without a leader, or a new leader, may not know every node yet.
     const isPartial = !leader || nodes.length === 0 || !advertised.every(Boolean);
     if (isSameCluster && isPartial) {
       ids.push(...this.#ids);
+      oldNodes.push(...this.#cluster.oldNodes.filter(address => !addresses.includes(address) && !oldNodes.includes(address)));
       addresses.push(...this.#discovered);
     }
+    this.#cluster = { id: clusterId ?? (isSameCluster ? this.#cluster.id : undefined), oldNodes };
     this.#ids = new Set(ids);
     this.#discovered = [...new Set(addresses)].filter(address => !this.given.includes(address));
     return true;
@@ -1171,11 +1184,28 @@ class Nodes {
 
   /** Returns the address if it may be used, and throws otherwise. @param {string} node */
   async #probe(node) {
+    if (!await this.#mayGetToken(node)) throw new Error(`${node} has not named this cluster.`);
     // After a timeout, the `fetch` of Node.js would keep connecting, and thus keep the process alive.
     const isFresh = true, request = { method: "GET", timeoutMs: PROBE_MS };
     const { response, json } = await this.http.send(`${node}/status`, { accept: "application/json" }, request, isFresh);
     if (!response.ok || !this.learn(node, json)) throw new Error(`${node} is not a node of this cluster.`);
     return node;
+  }
+
+  /** The thread that renews leases has the same rule. @param {string} node @returns {Promise<boolean>} */
+  async #mayGetToken(node) {
+    if (!this.http.hasToken || node.startsWith("https:") || this.given.includes(node)) return true;
+    const headers = await this.http.askAnonymously(`${node}/livez`, PROBE_MS);
+    const named = headers.get("Jobnode-Cluster"), { id, oldNodes } = this.#cluster;
+    if (!named || !id) return oldNodes.includes(node) && headers.get("Jobnode-Node") !== null;
+    if (named !== id) this.#warnOfForeign(node);
+    return named === id;
+  }
+
+  /** @param {string} node */
+  #warnOfForeign(node) {
+    if (!this.#foreign.has(node)) warn(`${node} belongs to another cluster, so it is not used.`);
+    this.#foreign.add(node);
   }
 }
 
@@ -1216,8 +1246,33 @@ function segmentOf(name, value) {
   return encodeURIComponent(text);
 }
 
+// The range of leases that a node accepts, in seconds.
+const MIN_LEASE = 1;
+const MAX_LEASE = 12 * 3600;
+
+/** The range of each time option, in seconds. A wait may be negative, since that is what is left of a deadline once it passes. */
+const TIME_RANGES = new Map([
+  ["timeout", [-Infinity, Infinity]],
+  ["wait", [-Infinity, Infinity]],
+  ["retryTimeout", [0, Infinity]],
+  ["retryDelay", [0, MAX_LEASE]],
+  ["lease", [0, MAX_LEASE]],
+]);
+
+/** Throws unless a time is a number in its range, or the text of one, as from a variable. @param {object} options */
+function checkTimes(options) {
+  for (const [name, [min, max]] of TIME_RANGES) {
+    const value = Reflect.get(options, name);
+    if (value == null) continue;
+    const seconds = typeof value === "string" && value.trim() ? Number(value) : value;
+    if (typeof seconds === "number" && seconds >= min && seconds <= max) continue;
+    const range = min > -Infinity ? ` from ${min} to ${max}` : "";
+    throw new RangeError(`${name} must be a number of seconds${range}, such as 30.`);
+  }
+}
+
 /**
- * Returns the options, or throws if one is unknown.
+ * Returns the options, or throws if one is unknown, or is an invalid time.
  * @template T @param {string} method @param {T} options @param {string[]} known @returns {T}
  */
 function checked(method, options, known) {
@@ -1227,6 +1282,7 @@ function checked(method, options, known) {
   }
   const unknown = Object.keys(options).find(name => !known.includes(name));
   if (unknown) throw new TypeError(`${method} has no option "${unknown}". Its options are: ${names}.`);
+  checkTimes(options);
   return options;
 }
 
@@ -1727,6 +1783,15 @@ class Http {
   }
 
   /**
+   * Returns the headers of a GET that has no token. Only a browser follows its redirects.
+   * @param {string} url @param {number} timeoutMs @returns {Promise<Head["headers"]>}
+   */
+  async askAnonymously(url, timeoutMs) {
+    const request = { method: "GET", isText: true, timeoutMs }, isFresh = true;
+    return (await this.#exchange(url, { accept: "application/json" }, request, isFresh)).response.headers;
+  }
+
+  /**
    * Prefers `fetch`, since a program may have given it a proxy or a mock. But it cannot trust one CA without affecting the whole
    * program, or promise a new connection.
    * @param {string} url @param {Record<string, string>} headers @param {Outgoing} outgoing @param {boolean} isFresh
@@ -1756,6 +1821,9 @@ class Http {
 // ---- connection.mjs: Requests with failover and retries. ----
 
 const DEFAULT_RETRY_SECONDS = 60;
+
+/** A node ends a long poll after this time. An endless one would overflow its timer. */
+const MAX_POLL_MS = 300000;
 
 /** If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats. */
 const OLD_NODE_REPEATS = 20;
@@ -1886,7 +1954,7 @@ class Connection {
     if (!isStatus) await this.#discoverIfDue(limit);
     const headers = toHeaders(await key, settings);
     const pollEnd = performance.now() + 1000 * wait;
-    let node = "", repeats = 0, isFresh = false, waitMs = 1000 * wait, retryEnd = Infinity;
+    let node = "", repeats = 0, isFresh = false, waitMs = Math.min(1000 * wait, MAX_POLL_MS), retryEnd = Infinity;
     /** @type {Map<string, Failure>} */
     const failures = new Map();
     const attempt = async () => {
@@ -2059,7 +2127,7 @@ const UNSTARTED = -1;
 const NOTHING_TO_RETURN = -2;
 
 // A worker thread that renews leases while the program blocks the event loop. Each message resets the timer of the lease that it
-// names. Like the main thread, it uses a discovered address only if the status there has a known node ID, and it trusts
+// names. It checks a discovered address as `Nodes` does, before it sends the token or a request there, and it trusts
 // the same certificates. For a message with `states`, it hands back the results that wait or have failed. For one with a `claim`,
 // it repeats a pull whose response the main thread cannot read, and hands back its results.
 //
@@ -2068,7 +2136,14 @@ const NOTHING_TO_RETURN = -2;
 const RENEWER_SOURCE = `
   const read = (url, options, body) => new Promise((resolve, reject) => require("node:" + url.split(":")[0])
     .request(url, options, resolve).on("error", reject).end(body))
-    .then(async response => ({ isOk: response.statusCode < 300, text: await require("node:stream/consumers").text(response) }));
+    .then(async response => ({
+      isOk: response.statusCode < 300, headers: response.headers, text: await require("node:stream/consumers").text(response),
+    }));
+  const namesCluster = async (address, { id, oldNodes }) => {
+    const options = { agent: false, autoSelectFamily: true, signal: AbortSignal.timeout(${PROBE_MS}) };
+    const { headers } = await read(address + "/livez", options), named = headers["jobnode-cluster"];
+    return named && id ? named === id : oldNodes.includes(address) && "jobnode-node" in headers;
+  };
   const timers = new Map();
   require("node:worker_threads").parentPort.on("message", message => {
     const { name, method, path, addresses, given, ids, headers, ca, named, checksName, everyMs, jobs, states, claim } = message;
@@ -2079,6 +2154,8 @@ const RENEWER_SOURCE = `
       };
       const options = { headers: Object.fromEntries(headers), ca, checkServerIdentity, agent: false, autoSelectFamily: true };
       if (!given.includes(address)) {
+        const exposesToken = address.startsWith("http:") && "Authorization" in options.headers;
+        if (exposesToken && !await namesCluster(address, message.cluster)) return false;
         const probe = await read(address + "/status", { ...options, signal: AbortSignal.timeout(${PROBE_MS}) });
         const { node, nodes } = JSON.parse(probe.text);
         if (![node, ...nodes].some(({ id }) => ids.has(id))) return false;
@@ -2131,10 +2208,6 @@ async function startRenewer() {
 }
 
 // ---- consuming.mjs: Pulling results with leases, and settling them. ----
-
-// The range of leases that a node accepts, in seconds.
-const MIN_LEASE = 1;
-const MAX_LEASE = 12 * 3600;
 
 /** How long a consumer that is stopped tries to acknowledge and release its results. */
 const RELEASE_MS = 5000;
@@ -2679,6 +2752,36 @@ const MAX_WEB_CRYPTO_BYTES = 256 << 20;
  * @typedef {any} Input
  */
 
+const NOT_DATA = "The data of a job must be text, bytes, a Blob, a file: URL, an open file, a stream or a form. For JSON, use "
+  + "JSON.stringify; for a promise, await; for a Request or a Response, its body.";
+
+/** Unlike `instanceof`, this recognizes the classes of other realms and libraries. @param {Input} data @returns {string} */
+const tagOf = data => Object.prototype.toString.call(data).slice("[object ".length, -1);
+
+/**
+ * Returns text or bytes, or throws. Responses, Blobs and Buffers would convert any other value, such as a function to its source.
+ * @param {Input} data @returns {string | Uint8Array<ArrayBuffer>}
+ */
+function toTextOrBytes(data) {
+  if (typeof data === "string") return data;
+  if (!ArrayBuffer.isView(data) && !["ArrayBuffer", "SharedArrayBuffer"].includes(tagOf(data))) throw new TypeError(NOT_DATA);
+  const { buffer = data, byteOffset = 0, byteLength } = /** @type {Input} */ (data);
+  return new Uint8Array(buffer, byteOffset, byteLength);
+}
+
+/** @param {AsyncIterable<unknown>} blocks */
+async function* checkBlocks(blocks) {
+  for await (const block of blocks) yield toTextOrBytes(block);
+}
+
+/** @param {Input} data @returns {Promise<Blob>} */
+async function toBlob(data) {
+  if (data instanceof Blob) return data;
+  // A Response would take a polyfill's stream for text, whereas this pipe is either native or refused.
+  if (tagOf(data) === "ReadableStream") return new Response(data.pipeThrough(new TransformStream())).blob();
+  return new Blob([tagOf(data) === "URLSearchParams" ? `${data}` : toTextOrBytes(data)]);
+}
+
 /** Stands in for a file: URL, which cannot hold a name that is not UTF-8. @param {Uint8Array} rawPath */
 const fileAt = rawPath => ({ protocol: "file:", rawPath });
 
@@ -2750,7 +2853,7 @@ async function openFile(path, stream, signal) {
   try {
     await rm(folder, { recursive: true });
     // `writeFile` notices an abort only at the next block, which a stalled stream never yields.
-    await new Deadline({ signal }).wait(writeFile(copy, blocks, { signal }));
+    await new Deadline({ signal }).wait(writeFile(copy, checkBlocks(blocks), { signal }));
     if (pipe && (await copy.stat()).size > 0) readPipes.set(pipe, "wholly");
     else if (pipe && readPipes.has(pipe)) throw new TypeError(ALREADY_READ);
     return copy;
@@ -2814,6 +2917,8 @@ async function withBody(data, use, slots, signal) {
     type = form.headers.get("Content-Type") ?? type;
     data = form.body;
   }
+  const isForeignBlob = ["Blob", "File"].includes(tagOf(data)) && !(data instanceof Blob);
+  if (isForeignBlob) data = data.stream?.();
   const isStream = data?.[Symbol.asyncIterator] || data?.next || data?.protocol === "file:";
   if (isNode && (isStream || data?.createReadStream)) {
     const path = isStream && pathOf(data);
@@ -2827,13 +2932,7 @@ async function withBody(data, use, slots, signal) {
     };
     return slots ? slots.run(useFile) : useFile();
   }
-  // A Response would take any other object for the text "[object Request]" or the like.
-  const isObject = typeof data === "object" && !ArrayBuffer.isView(data);
-  if (data == null || Array.isArray(data) || (isObject && /^\[object (?!(ArrayBuffer|Blob|File|ReadableStream)\])/.test(data))) {
-    throw new TypeError("The data of a job must be text, bytes, a Blob, a file, a stream or a form. For JSON, use "
-      + "JSON.stringify; for a promise, await; for a Request or a Response, its body.");
-  }
-  const blob = data instanceof Blob ? data : await new Response(data).blob();
+  const blob = await toBlob(data);
   const isLarge = isNode && blob.size > 1 << 22;
   return use(isLarge ? { type, size: 1 << 22, blocks: () => blob.stream() } : { type, size: blob.size, body: blob });
 }
@@ -2988,8 +3087,9 @@ async function listFiles(paths, exclude) {
   /** @param {string} raw */
   function isExcluded(raw) {
     if (excludes.length === 0) return false;
-    const path = escapeName(raw).replace(/\/+$/, "");
-    const matching = excludes.filter(({ regExp }) => regExp.test(regExp.source.includes("/") ? path : basename(path)));
+    const path = escapeName(raw).replace(/\/+$/, ""), name = basename(path), hasName = name !== "." && name !== "..";
+    const matching = excludes.filter(({ regExp }) =>
+      regExp.source.includes("/") ? regExp.test(path) : hasName && regExp.test(name));
     for (const each of matching) each.isUsed = true;
     return matching.length > 0;
   }
@@ -3828,7 +3928,6 @@ class Cluster {
     if (!(count === Infinity || (Number.isInteger(count) && count >= 0))) {
       throw new RangeError("count must be a whole number, and at least 0. For no limit, omit it.");
     }
-    if (!(retryDelay >= 0 && retryDelay <= MAX_LEASE)) throw new RangeError(`retryDelay must be from 0 to ${MAX_LEASE} seconds.`);
     if (!(lease > 0)) {
       throw new RangeError("lease must be a number of seconds. Without a lease, a result whose handler fails would be lost.");
     }

@@ -1334,6 +1334,15 @@ def _is_seekable(stream: Any) -> bool:
     return True
 
 
+def _view_of(data: Any) -> memoryview:
+    """Refuses a buffer of objects, such as a NumPy array of them, whose bytes are pointers."""
+    view = memoryview(data)
+    # In a format, the names of fields stand between colons.
+    if "O" in view.format and "O" in re.sub(":[^:]*:", "", view.format):
+        raise TypeError("The data of a job cannot be an array of Python objects: convert it to text or bytes.")
+    return view
+
+
 def _stream(data: Any, files: contextlib.ExitStack) -> IO[bytes]:
     """Returns a seekable stream, so that retries can resend it. Pipes and generators are first spooled to a temporary file."""
     is_path = isinstance(data, os.PathLike)
@@ -1345,11 +1354,11 @@ def _stream(data: Any, files: contextlib.ExitStack) -> IO[bytes]:
         data = data.encode()
     stream: IO[bytes] = getattr(data, "buffer", data)
     if not hasattr(stream, "read") and not isinstance(stream, Iterator):
-        return io.BytesIO(data if isinstance(data, bytes) else memoryview(data))
+        return io.BytesIO(data if isinstance(data, bytes) else _view_of(data))
     if _is_seekable(stream):
         return stream
     spool = files.enter_context(tempfile.TemporaryFile())
-    spool.writelines(iter(lambda: stream.read(1 << 16), b"") if hasattr(stream, "read") else stream)
+    spool.writelines(iter(lambda: stream.read(1 << 16), b"") if hasattr(stream, "read") else map(_view_of, stream))
     if is_path:
         status = os.fstat(stream.fileno())
         if spool.tell() > 0:
@@ -1629,8 +1638,10 @@ class _InputFiles:
         if not self._excludes:
             return False
         path = _escape(raw).rstrip("/")
+        name = os.path.basename(path)
+        has_name = name not in (".", "..")
         matching = [pattern for pattern, regex in self._excludes.items()
-                    if regex.fullmatch(path if "/" in regex.pattern else os.path.basename(path))]
+                    if (regex.fullmatch(path) if "/" in regex.pattern else has_name and regex.fullmatch(name))]
         self._used_excludes.update(matching)
         return bool(matching)
 
@@ -1828,6 +1839,11 @@ class _Http:
             if body:
                 body.seek(start)
 
+    def ask_anonymously(self, url: str, timeout: float) -> http.client.HTTPMessage:
+        """Returns the headers of a GET that has no token, and follows no redirect."""
+        headers = {"Accept": "application/json"}
+        return self._exchange("GET", url, headers, None, timeout, None, may_reuse=False, is_named=False).headers
+
     def _exchange(
         self, method: str, url: str, headers: dict[str, str], body: IO[bytes] | None, timeout: float, abort: _Abort | None,
         may_reuse: bool, is_named: bool,
@@ -1920,12 +1936,17 @@ _MAX_PROBES = 8
 # How often a client that is on a discovered address probes the given ones.
 _RETURN_SECONDS = 30
 
+# The versions whose /livez does not name their cluster: those before 0.36.
+_WITHOUT_CLUSTER_HEADER = re.compile(r"0\.([12]?\d|3[0-5])\.")
+
 
 class _Nodes:
     """Chooses the address for the next request. The `given` addresses come first, and define the cluster.
 
     Another cluster may listen at a discovered address, as when the given one is a tunnel. So the client moves there only after a
-    probe has found a node ID that it knows. Threads share this state without a lock, so collections are replaced, not changed.
+    probe has found a node ID that it knows. That probe has the token, so without TLS, /livez must first name the cluster.
+
+    Threads share this state without a lock, so collections are replaced, not changed.
     """
 
     def __init__(self, given: list[str], http: _Http) -> None:
@@ -1934,6 +1955,9 @@ class _Nodes:
         self.http = http
         self._current = given[0]
         self._ids: frozenset[str] = frozenset()
+        # The cluster's ID, and the addresses of the nodes that are too old to name it.
+        self._cluster_id: str | None = None
+        self._old_nodes: frozenset[str] = frozenset()
         self._foreign: frozenset[str] = frozenset()
         # The addresses that have failed in this round, and whether any has since the last success.
         self._failed: frozenset[str] = frozenset()
@@ -1968,20 +1992,24 @@ class _Nodes:
         ids = frozenset(node["id"] for node in [status.get("node", {}), *members] if node.get("id"))
         is_same_cluster = not ids.isdisjoint(self._ids)
         if not is_same_cluster and reporter not in self.given:
-            if reporter not in self._foreign:
-                self._foreign |= {reporter}
-                _warn(f"{reporter} belongs to another cluster, so it is not used.")
+            self._warn_of_foreign(reporter)
             return False
         advertised = [node["apiAddress"] for node in members if not node.get("computeOnly")]
         # A node that was given for HTTPS must not get the token over HTTP, because another one has answered that way.
         others = [address for address in advertised if address and _url(address, "https") not in self.given]
-        addresses = [_url(address, reporter.split("://")[0]) for address in others]
+        scheme = reporter.split("://")[0]
+        addresses = [_url(address, scheme) for address in others]
+        old = [node for node in members if _WITHOUT_CLUSTER_HEADER.match(node.get("version") or "")]
+        old_nodes = frozenset(_url(node["apiAddress"], scheme) for node in old if node.get("apiAddress"))
         # A node without a leader, or a new leader, may not know every node yet.
         is_partial = not status.get("leader") or not members or not all(advertised)
         if is_same_cluster and is_partial:
             ids |= self._ids
+            old_nodes |= self._old_nodes.difference(addresses)
             addresses += self.discovered
         self._ids = ids
+        self._cluster_id = status.get("clusterId") or (self._cluster_id if is_same_cluster else None)
+        self._old_nodes = old_nodes
         self.discovered = [address for address in dict.fromkeys(addresses) if address not in self.given]
         return True
 
@@ -2033,18 +2061,38 @@ class _Nodes:
             _start_probe(functools.partial(self._probe, node, answers))
         with contextlib.suppress(queue.Empty):
             for _ in sample:
-                if found := answers.get(timeout=_PROBE_SECONDS):
+                # A probe has up to two requests.
+                if found := answers.get(timeout=2 * _PROBE_SECONDS):
                     return found
         return None
 
     def _probe(self, node: str, answers: queue.SimpleQueue[str | None]) -> None:
         try:
-            with self.http.open("GET", f"{node}/status", {"Accept": "application/json"}, None, _PROBE_SECONDS) as response:
-                is_usable = self.learn(node, json.load(response))
+            is_usable = self._may_get_token(node) and self.learn(node, self._fetch_status(node))
         except (*_TRANSPORT_ERRORS, Refused, AttributeError, LookupError, TypeError, ValueError):
             # Nothing listens there, or something other than a node does.
             is_usable = False
         answers.put(node if is_usable else None)
+
+    def _fetch_status(self, node: str) -> Any:
+        with self.http.open("GET", f"{node}/status", {"Accept": "application/json"}, None, _PROBE_SECONDS) as response:
+            return json.load(response)
+
+    def _may_get_token(self, node: str) -> bool:
+        if not self.http.has_token or node.startswith("https:") or node in self.given:
+            return True
+        headers = self.http.ask_anonymously(f"{node}/livez", _PROBE_SECONDS)
+        named = headers.get("Jobnode-Cluster")
+        if not named or not self._cluster_id:
+            return node in self._old_nodes and "Jobnode-Node" in headers
+        if named != self._cluster_id:
+            self._warn_of_foreign(node)
+        return named == self._cluster_id
+
+    def _warn_of_foreign(self, node: str) -> None:
+        if node not in self._foreign:
+            self._foreign |= {node}
+            _warn(f"{node} belongs to another cluster, so it is not used.")
 
 
 def _start_probe(probe: Callable[[], None]) -> threading.Thread:
