@@ -2082,7 +2082,7 @@ class _Nodes:
         if not self.http.has_token or node.startswith("https:") or node in self.given:
             return True
         headers = self.http.ask_anonymously(f"{node}/livez", _PROBE_SECONDS)
-        named = headers.get("Jobnode-Cluster")
+        named: str | None = headers.get("Jobnode-Cluster")
         if not named or not self._cluster_id:
             return node in self._old_nodes and "Jobnode-Node" in headers
         if named != self._cluster_id:

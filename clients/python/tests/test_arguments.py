@@ -17,7 +17,7 @@ from fake_node import NodeTest
 class ArgumentTest(NodeTest):
     def test_what_is_not_data_is_refused_instead_of_being_hashed_as_its_text_or_its_pointers(self) -> None:
         # NumPy's arrays of objects have the same kind of buffer.
-        pointers = (ctypes.py_object * 1)("a")
+        pointers = (ctypes.py_object * 1)(ctypes.py_object("a"))
         mistakes: list[Any] = [
             5, True, None, print, object(), [1], {"a": 1}, urllib.parse.urlsplit("http://a"), iter([1]), iter([["a"]]), pointers,
             iter([pointers]),
