@@ -4,8 +4,8 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Cli;
 
 /// <summary>
-/// A real node with the clients ana and bob and the operator op. It has no hash threads: a job of one iteration completes when it
-/// is enqueued, and any other stays pending. Tests share it, so each uses its own batch.
+/// A real node with the clients ana and bob, the operator op, and a consumer that may only pull. It has no hash threads: a job of
+/// one iteration completes when it is enqueued, and any other stays pending. Tests share it, so each uses its own batch.
 /// </summary>
 public sealed class SharedNode : IAsyncLifetime
 {
@@ -19,7 +19,9 @@ public sealed class SharedNode : IAsyncLifetime
     {
         string tokens = Path.Combine(_directory.FullName, "tokens");
         await File.WriteAllTextAsync(
-            tokens, $"{TokenOf("op")} admin op\n{TokenOf("ana")} enqueue,pull ana\n{TokenOf("bob")} enqueue,pull bob\n");
+            tokens,
+            $"{TokenOf("op")} admin op\n{TokenOf("ana")} enqueue,pull ana\n{TokenOf("bob")} enqueue,pull bob\n"
+            + $"{TokenOf("consumer")} pull consumer\n");
         Cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = tokens });
         Cluster.Http.DefaultRequestHeaders.Authorization = new("Bearer", TokenOf("op"));
         await Cluster.StartAsync();

@@ -4,6 +4,7 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Api;
+using JobNode.Jobs.Sharing;
 
 namespace JobNode.Cli.Queues;
 
@@ -22,6 +23,9 @@ internal sealed class JobScope(ParseResult parsed, ApiClient api, JobSelection s
     /// <summary>Whether the default is the caller's own jobs even if it has none.</summary>
     public bool IsOwnOnly { get; init; }
 
+    /// <summary>The same, but only for a caller with a token that may enqueue, whose first job may be yet to come.</summary>
+    public bool IsOwnOnlyForProducers { get; init; }
+
     /// <summary>Fixes the scope on the first call that reaches the leader.</summary>
     public async Task<JobSelection> FixAsync(CancellationToken cancellation)
     {
@@ -32,10 +36,10 @@ internal sealed class JobScope(ParseResult parsed, ApiClient api, JobSelection s
 
         try
         {
-            bool isOwn = IsOwnOnly || await HasJobsAsync(cancellation);
             CallerView caller = await api.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
             if (!caller.OwnJobsOnly)
             {
+                bool isOwn = IsOwnOnly || (IsOwnOnlyForProducers && IsProducer(caller)) || await HasJobsAsync(cancellation);
                 Selection = Selection with
                 {
                     Client = isOwn ? caller.Name : null,
@@ -64,6 +68,9 @@ internal sealed class JobScope(ParseResult parsed, ApiClient api, JobSelection s
                 + $"{(Selection.Batch is null ? "" : " in the batch")} when it starts. --client NAME would restrict it.");
         }
     }
+
+    /// <summary>An open cluster ignores the token that is sent, so only the caller's name shows whether it has one.</summary>
+    private static bool IsProducer(CallerView caller) => caller.May.Contains("enqueue") && !ClientAccount.IsAddress(caller.Name);
 
     private async Task<bool> HasJobsAsync(CancellationToken cancellation)
     {

@@ -30,8 +30,11 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions op
     /// <summary>The process's standard output, or null if the command writes elsewhere.</summary>
     private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? StandardOutput.Open() : null;
 
-    private readonly JobScope _scope =
-        new(parsed, api, options.Selection) { IsOwnOnly = options is { Selection.Batch: null, IsFollowing: false } };
+    private readonly JobScope _scope = new(parsed, api, options.Selection)
+    {
+        IsOwnOnly = options is { Selection.Batch: null, IsFollowing: false },
+        IsOwnOnlyForProducers = options.Selection.Batch is null,
+    };
 
     private readonly ProofSaver _proofs =
         new(parsed, api, options.ProofDirectory) { Retry = options.IsFollowing ? Retries.ForConsumer(parsed, api) : null };
@@ -60,7 +63,8 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient api, PullOptions op
             Flags.Choice("--order", "Which results to pull first (default oldest).", "oldest", "newest"));
         SelectionFlags selection = new SelectionFlags(verb)
             .WithBatch("Only results in this batch.")
-            .WithClients("Only results", "The default is your own; with --batch or --follow, everybody's if you have none.");
+            .WithClients("Only results", "The default is your own. If you have none, it is everybody's with --batch, or with "
+                + "--follow unless you have a token that may enqueue.");
         Option<string?> key = verb.Define(
             Flags.IdempotencyKey("If a response is lost, repeat the pull with the same key to get the same results. Prefix the "
             + "key with once: to make an empty response final too."));

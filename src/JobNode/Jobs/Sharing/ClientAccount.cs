@@ -46,6 +46,10 @@ internal sealed class ClientAccount(int number)
         return $"{prefix}/64";
     }
 
+    /// <summary>Whether a name is one that <see cref="NameOf"/> gives, rather than a token's.</summary>
+    public static bool IsAddress(string name) =>
+        IPAddress.TryParse(name.Split('/')[0], out IPAddress? address) && NameOf(address) == name;
+
     /// <summary>Replaces an IPv6 address with the name of its client, and leaves other names unchanged.</summary>
     public static string Normalize(string name) =>
         name.Contains(':', StringComparison.Ordinal) && IPAddress.TryParse(name, out IPAddress? address) ? NameOf(address) : name;
