@@ -67,8 +67,9 @@ internal sealed class DisplacedSenders(TimeProvider time)
     }
 
     /// <summary>
-    /// Finds the runs that a finishing one must not supersede: those of its source that are still sending, with other settings or
-    /// no job so far. A lease may belong to a sender that has just died, so only a heartbeat counts, and this waits for one.
+    /// Finds the runs that a finishing one must not supersede: those of its source that are still sending, from another machine,
+    /// with other settings or with no job so far. A lease may belong to a sender that has just died, so only a heartbeat counts,
+    /// and this waits for one.
     /// </summary>
     public async Task<List<Run>> FindBesideAsync(ReplicatedJobs jobs, Run run, CancellationToken token)
     {
@@ -76,7 +77,7 @@ internal sealed class DisplacedSenders(TimeProvider time)
         while (true)
         {
             List<(Lease Lease, Run Run)> others = jobs.Read(tables => FindLive(tables, run.Batch, run.Client)
-                .Where(other => other.Run.SourceKey == run.SourceKey && other.Run.SettingsHash != run.SettingsHash)
+                .Where(other => other.Run.SourceKey == run.SourceKey && !IsSameList(other.Run, run))
                 .Where(other => other.Run.Number < run.Number && !other.Run.IsSuperseded)
                 .ToList());
             if (others.TrueForAll(other => other.Lease.IsConfirmed) || time.GetElapsedTime(startedAt) >= HeartbeatTimeout)
@@ -94,7 +95,7 @@ internal sealed class DisplacedSenders(TimeProvider time)
     /// </summary>
     public IEnumerable<Sender> Of(JobTables tables, UInt128 batch, string? client) => FindLive(tables, batch, client)
         .Where(live => tables.Senders.Find(batch, live.Run.Client, live.Lease.Sender.Source) is null)
-        .Where(live => !tables.Runs.HasNewerEquivalent(live.Run) && !HasDied(tables, live.Lease, live.Run))
+        .Where(live => !IsOutdated(tables, live.Run) && !HasDied(tables, live.Lease, live.Run))
         .Select(live => new Sender(live.Lease.Sender) { LeaseMs = 0 });
 
     /// <summary>Forgets a client's senders of a batch, or everybody's, and of one source, or of all.</summary>
@@ -107,6 +108,14 @@ internal sealed class DisplacedSenders(TimeProvider time)
     /// <returns>How many they were.</returns>
     public int Sweep(JobTables tables) => RemoveWhere(lease => HasRunOut(lease) || FindRun(tables, lease.Sender) is null);
 
+    private static bool IsSameList(Run run, Run other) =>
+        run.SettingsHash == other.SettingsHash && !run.IsFromOtherMachineThan(other);
+
+    /// <summary>Whether a later run has finished in its place. Another machine's has done so only by superseding it.</summary>
+    private static bool IsOutdated(JobTables tables, Run run) => run.IsSuperseded
+        ? tables.Runs.HasNewerEquivalent(run)
+        : tables.Runs.LaterThan(run).Exists(newer => newer.IsFinished && IsSameList(run, newer));
+
     /// <summary>
     /// Whether a later run has finished without hearing from this one, although our clients would have sent a heartbeat by then.
     /// A run that chose a longer lease, and has sent jobs, gets all of it.
@@ -114,8 +123,7 @@ internal sealed class DisplacedSenders(TimeProvider time)
     private static bool HasDied(JobTables tables, Lease lease, Run run) =>
         !lease.IsConfirmed
         && (lease.Duration <= ShortLease || run.Sent == 0)
-        && tables.Runs.OfSource(run.Batch, run.SourceKey)
-            .Exists(other => other.ClientRuns == run.ClientRuns && other.Number > run.Number && other.IsFinished);
+        && tables.Runs.LaterThan(run).Exists(newer => newer.IsFinished);
 
     /// <summary>Finds a sender's run, unless that has ended.</summary>
     private static Run? FindRun(JobTables tables, Sender sender)

@@ -22,9 +22,11 @@ internal sealed class RunService(ReplicatedJobs jobs, CommandRouter router, Send
     {
         Caller caller = Caller.Of(http);
         sender.Run = RunId.Parse(options.Id, caller).Key.ToBytes();
-        if (caller.Token is null && !string.IsNullOrEmpty(options.Machine))
+        if (!string.IsNullOrEmpty(options.Machine))
         {
-            sender.Machine = (ulong)TextKey.Of(options.Machine) | 1;
+            // A token's name is part of the hash, so that no other client on its machine is taken for it below.
+            string machine = caller.Token is null ? options.Machine : $"{caller.Name}\0{options.Machine}";
+            sender.Machine = (ulong)TextKey.Of(machine) | 1;
         }
 
         sender.Replaces = options.Replaces;
@@ -61,8 +63,11 @@ internal sealed class RunService(ReplicatedJobs jobs, CommandRouter router, Send
 
         List<Run> unrelated = UnrelatedRuns.Find(jobs, sender);
         List<Run> sending = [];
+        List<Run> ofOtherMachines = [];
         if (FindRun(sender) is { HasEnded: false, HasSentAll: true } own)
         {
+            ofOtherMachines = jobs.Read(tables => tables.Runs.EarlierThan(own))
+                .FindAll(older => older.IsFromOtherMachineThan(own));
             sending = await displaced.FindBesideAsync(jobs, own, http.RequestAborted);
         }
 
@@ -96,8 +101,9 @@ internal sealed class RunService(ReplicatedJobs jobs, CommandRouter router, Send
         }
 
         RequireFilesIfSourceIsListed(run, sender);
-        bool mayLackFiles = unrelated.Exists(older => !older.HasSentAll && older.Sent > 0);
-        string? warning = mayLackFiles ? $"an earlier run of {sender.Source} had other files, and has not sent them all." : null;
+        IEnumerable<Run> stopped = unrelated.ExceptBy(sending.Select(older => older.Number), older => older.Number);
+        bool mayLackFiles = stopped.Any(older => !older.HasSentAll && older.Sent > 0);
+        string? warning = FindWarning(sender.Source, ofOtherMachines, mayLackFiles);
         ListCounts counts = jobs.Read(tables => tables.Lists.Count(run.BatchKey.ToUInt128(), run.Client));
         string detail = counts.ToLastRunView() is { } lastRun
             ? $"Batch {sender.Batch} lists {lastRun}. For a list of one run, begin it with replace=true."
@@ -154,8 +160,30 @@ internal sealed class RunService(ReplicatedJobs jobs, CommandRouter router, Send
         }
     }
 
-    private Run? FindRun(Sender sender) =>
-        jobs.Read<Run?>(tables => tables.Runs.TryFind(sender.Run.ToUInt128(), out RunSlot slot) ? tables.Runs[slot] : null);
+    /// <summary>Says what a finished run has done to earlier runs that its user may not know of.</summary>
+    private string? FindWarning(string source, List<Run> ofOtherMachines, bool mayLackFiles)
+    {
+        List<Run> withJobs = [.. ofOtherMachines.Select(older => FindRun(older.Key)).OfType<Run>().Where(older => !older.IsIdle)];
+        if (withJobs.Exists(older => older.IsSuperseded))
+        {
+            return $"this run has superseded another machine's run of {source}, because both have a file with the same path and "
+                + "bytes. If that is not this machine under an earlier host name, give each its own token or batch.";
+        }
+
+        if (mayLackFiles)
+        {
+            return $"an earlier run of {source} had other files, and has not sent them all.";
+        }
+
+        return withJobs.Count == 0
+            ? null
+            : $"another machine has also sent {source} to this batch. Its jobs stay in the list, unless you replace that.";
+    }
+
+    private Run? FindRun(Sender sender) => FindRun(sender.Run.ToUInt128());
+
+    private Run? FindRun(UInt128 key) =>
+        jobs.Read<Run?>(tables => tables.Runs.TryFind(key, out RunSlot slot) ? tables.Runs[slot] : null);
 
     /// <summary>Supersedes all else that a run's client has in the batch, and dismisses its senders that have stopped.</summary>
     /// <returns>False if the state machine has refused, because the run has no jobs or has ended.</returns>

@@ -10,29 +10,35 @@ using JobNode.Raft.Applying;
 namespace JobNode.Api.Sending;
 
 /// <summary>
-/// Finds the earlier runs (attempts to send a wildcard's files to a batch) whose jobs a finishing run must not supersede. Sending
-/// DIR/* again should replace the earlier list. But if DIR is an inbox, whose files are sent by name and then moved away, each
-/// run should add to it. Shell expansion makes both look alike, but only the runs of the former have file names in common.
-/// Comparing names visits every job, so the leader does it, a page at a time.
+/// Finds the earlier runs (attempts to send a source to a batch) whose jobs a finishing run must not supersede.
 /// </summary>
+/// <remarks>
+/// <para>The same path on another machine is another folder. But a container gets a new host name each time, so a run that has
+/// a file in common with this one counts as this machine's.</para>
+/// <para>Sending DIR/* again should replace the earlier list. But if DIR is an inbox, whose files are sent by name and then moved
+/// away, each run should add to it. Shell expansion makes both look alike, but only the runs of the former have file names in
+/// common. Comparing names visits every job, so the leader does it, a page at a time.</para>
+/// </remarks>
 internal static class UnrelatedRuns
 {
-    /// <summary>Finds the earlier runs of a sender's wildcard that have no name in common with its run.</summary>
+    /// <summary>Finds the earlier runs of other machines, and those of a wildcard that have no name in common with it.</summary>
     public static List<Run> Find(ReplicatedJobs jobs, Sender sender)
     {
-        var source = new SourcePath(sender.Source);
-        if (!source.IsWildcard)
-        {
-            return [];
-        }
-
         UInt128 key = sender.Run.ToUInt128();
-        List<Run> candidates = jobs.Read(tables => FindCandidates(tables, key));
-        if (candidates.Count == 0)
+        (List<Run> unrelated, List<Run> ofOwnMachine) = jobs.Read(tables => FindCandidates(tables, key));
+        var source = new SourcePath(sender.Source);
+        if (source.IsWildcard && ofOwnMachine.Count > 0)
         {
-            return candidates;
+            HashSet<ulong> related = FindRunsWithCommonName(jobs, sender, source);
+            unrelated.AddRange(ofOwnMachine.Where(run => !related.Contains(run.Number)));
         }
 
+        return unrelated;
+    }
+
+    private static HashSet<ulong> FindRunsWithCommonName(ReplicatedJobs jobs, Sender sender, SourcePath source)
+    {
+        UInt128 key = sender.Run.ToUInt128();
         HashSet<ulong> ownNames = [];
         List<(ulong Run, ulong Name)> otherNames = [];
         foreach (RunFile file in jobs.ReadPages<RunFile, PageCursor>((tables, from) => ReadFiles(tables, sender, from)))
@@ -48,20 +54,22 @@ internal static class UnrelatedRuns
             }
         }
 
-        HashSet<ulong> related = [.. otherNames.Where(file => ownNames.Contains(file.Name)).Select(file => file.Run)];
-        return candidates.FindAll(run => !related.Contains(run.Number));
+        return [.. otherNames.Where(file => ownNames.Contains(file.Name)).Select(file => file.Run)];
     }
 
     /// <summary>Leaves out the runs that are known to share a file with this one, as in nearly every repeat.</summary>
-    private static List<Run> FindCandidates(JobTables tables, UInt128 key)
+    private static (List<Run> OfOtherMachines, List<Run> OfOwnMachine) FindCandidates(JobTables tables, UInt128 key)
     {
         if (!tables.Runs.TryFind(key, out RunSlot slot) || tables.Runs[slot].IsFinished)
         {
-            return [];
+            return ([], []);
         }
 
         Run run = tables.Runs[slot];
-        return tables.Runs.EarlierThan(run).FindAll(older => older.Successor != run.Number && !HasFirstFileOf(older));
+        ILookup<bool, Run> byIsOther = tables.Runs.EarlierThan(run)
+            .Where(older => older.Successor != run.Number && !HasFirstFileOf(older))
+            .ToLookup(older => older.IsFromOtherMachineThan(run));
+        return ([.. byIsOther[true]], [.. byIsOther[false]]);
 
         // Whether the older run's first file now belongs to this run. It is looked up by key, which works even if all jobs of the
         // older run have expired, and their names with them.

@@ -30,7 +30,7 @@ internal sealed class BatchSender : IAsyncDisposable
     /// <summary>The parameter for the run's other requests.</summary>
     public string RunQuery { get; }
 
-    /// <summary>A hash of the host name, by which a cluster without tokens recognizes this machine at a new address.</summary>
+    /// <summary>A hash of the host name, by which the cluster tells this machine's runs from others, at any address.</summary>
     private static string Machine => $"{(uint)TextKey.Of(Environment.MachineName.ToLowerInvariant()):x8}";
 
     /// <returns>Null if the jobs have no batch.</returns>

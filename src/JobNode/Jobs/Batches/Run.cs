@@ -97,6 +97,9 @@ internal readonly record struct Run : ITableItem
     /// <summary>Whether it has a field that older versions would ignore.</summary>
     public bool NeedsCurrentProtocol => Protocol != 0 || Successor != 0 || IsReplaced;
 
+    /// <summary>False if either machine is unknown. Only the leader asks: no rule of the log reads the machine.</summary>
+    public bool IsFromOtherMachineThan(in Run other) => Machine != other.Machine && Machine != 0 && other.Machine != 0;
+
     public static ulong HashSettings(in JobRecord job) => (ulong)KeyRecord.FingerprintOf(job with { Digest = default });
 
     public static Run From(RunState state, ClientRuns clientRuns) => new()

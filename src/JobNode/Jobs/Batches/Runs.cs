@@ -65,6 +65,9 @@ internal sealed class Runs(BatchStore batches)
     /// <summary>Lists the earlier runs with the same client and source that are not superseded, newest first.</summary>
     public List<Run> EarlierThan(in Run run) => Read(_current.OfSource(run.ClientRuns, run.SourceKey, last: run.Number - 1));
 
+    /// <summary>Lists the later runs with the same client and source that are not superseded.</summary>
+    public List<Run> LaterThan(in Run run) => Read(_current.OfSource(run.ClientRuns, run.SourceKey, first: run.Number + 1));
+
     /// <summary>Whether a later run of the source has finished with the same settings.</summary>
     public bool HasNewerEquivalent(Run run) =>
         LaterThan(run).Exists(newer => newer.IsFinished && newer.SettingsHash == run.SettingsHash);
@@ -375,8 +378,6 @@ internal sealed class Runs(BatchStore batches)
             AddToTotals(this[slot], 1);
         }
     }
-
-    private List<Run> LaterThan(in Run run) => Read(_current.OfSource(run.ClientRuns, run.SourceKey, first: run.Number + 1));
 
     private List<Run> Read(List<RunSlot> slots) => slots.ConvertAll(slot => this[slot]);
 
