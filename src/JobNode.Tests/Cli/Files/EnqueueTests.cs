@@ -30,7 +30,7 @@ public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
             .Distinct()];
         Make(paths);
 
-        var inputs = new JobNode.Cli.Files.InputFiles([_directory], [], null, CancellationToken.None);
+        var inputs = new JobNode.Cli.Files.InputFiles([_directory], list: null, [], null, CancellationToken.None);
 
         Assert.Equal(paths.Order(StringComparer.Ordinal).Select(PathOf), inputs.Files.Select(file => file.Name));
 

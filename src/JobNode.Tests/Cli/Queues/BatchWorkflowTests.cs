@@ -17,7 +17,7 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
             .Select(file => $"{Convert.ToHexStringLower(SHA512.HashData(File.ReadAllBytes(file)))}  {file}\n"));
         string line = $"enqueue {directory} -i 1 --batch sums --wait";
         const string Notice = "jobnode: the batch still lists 2 other jobs besides the 3 of this run. To list only what this "
-            + "command sends, repeat it with --replace.\n";
+            + "command sends, repeat it with --replace. If xargs splits the files among commands, use --files-from instead.\n";
         Assert.Equal(new CliRun(0, sums, Notice, null), await node.RunAsync("ana", line));
         Assert.Equal(sums, (await node.RunAsync("ana", line)).Output);
         Assert.Equal(5, await node.CountAsync("sums", "completed"));

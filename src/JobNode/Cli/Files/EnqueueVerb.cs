@@ -71,14 +71,16 @@ internal sealed class EnqueueVerb(
             "jobnode enqueue photos/ --iterations 1e9 --batch photos     # results later",
             "jobnode enqueue seed.bin --iterations 2^20 --hash sha256 --wait",
             "jobnode enqueue file.bin --iterations 3 --again  # a second job",
+            "find . -name '*.jpg' | jobnode enqueue --files-from - -i 1000 --wait",
             "tar c folder | jobnode enqueue - --iterations 3 --priority 5");
         Argument<string[]> files = verb.Define(new Argument<string[]>("FILE")
         {
             Description = "Each file becomes a job. It is hashed here: its digest, name and absolute path are sent, but not its "
                 + "content. Directories are read recursively, skipping symlinks; - is standard input.",
-            Arity = ArgumentArity.OneOrMore,
+            Arity = ArgumentArity.ZeroOrMore,
         });
         Func<ParseResult, JobOptions> readOptions = JobOptions.DefineFlags(verb);
+        Func<ParseResult, FileList?> readList = FileList.DefineFlags(verb);
         Option<string[]> exclude = verb.Define(new Option<string[]>("--exclude")
         {
             HelpName = "PATTERN",
@@ -98,6 +100,13 @@ internal sealed class EnqueueVerb(
             + "\"sent\" is false if the cluster already had the job.");
         return verb.WithApiAction(async (parsed, api, cancellation) =>
         {
+            string[] arguments = parsed.GetValue(files) ?? [];
+            FileList? list = readList(parsed);
+            if (arguments.Length == 0 && list is null)
+            {
+                throw new CliException(ExitCode.Usage, "FILE is missing. Name the files, or a list of them with --files-from.");
+            }
+
             bool waits = parsed.GetValue(wait);
             bool pulls = parsed.GetValue(pull);
             if (pulls && !waits && !parsed.IsFromVariable(pull))
@@ -134,7 +143,7 @@ internal sealed class EnqueueVerb(
 
             // The listing has a thread of its own, since a slow disk must not hold up Ctrl-C.
             Task<InputFiles> listing = DedicatedThread.RunAsync(() => new InputFiles(
-                parsed.GetRequiredValue(files), parsed.GetValue(exclude) ?? [], parsed.GetValue(directory), cancellation));
+                arguments, list, parsed.GetValue(exclude) ?? [], parsed.GetValue(directory), cancellation));
             InputFiles inputs = await parsed.WithProgressAsync(
                 "Listing the files",
                 1,
@@ -576,8 +585,9 @@ internal sealed class EnqueueVerb(
         if (left > 0)
         {
             string own = _finished?.LastRun is { } run ? $"the {run.Sent}" : "those";
+            string xargs = inputs.HasList ? "" : " If xargs splits the files among commands, use --files-from instead.";
             parsed.WriteNotice($"the batch still lists {HumanFormat.Count(left, "other job")} besides {own} of this run. "
-                + "To list only what this command sends, repeat it with --replace.");
+                + $"To list only what this command sends, repeat it with --replace.{xargs}");
         }
     }
 

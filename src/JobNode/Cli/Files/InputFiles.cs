@@ -10,7 +10,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Cli.Files;
 
-/// <summary>An argument of the command.</summary>
+/// <summary>An argument of the command, or a path in its <see cref="FileList"/>.</summary>
 /// <param name="Path">As the user spelled it.</param>
 /// <param name="Identity">The absolute path, escaped, however it was spelled. Null for a stream, which is read only once.</param>
 internal sealed record InputRoot(byte[] Path, string? Identity);
@@ -59,7 +59,7 @@ internal readonly record struct InputFile(byte[] Path, InputRoot Root)
         IsStandardInput ? FileSystem.Current.Open(StandardStream.Input) : FileSystem.Current.OpenRead(Path);
 }
 
-/// <summary>The files given on the command line, with directories expanded recursively.</summary>
+/// <summary>The files given on the command line or in its list, with directories expanded recursively.</summary>
 internal sealed class InputFiles
 {
     /// <summary>Further links are only counted, since some folders have thousands.</summary>
@@ -81,13 +81,18 @@ internal sealed class InputFiles
     private string? _firstOtherProof;
 
     /// <exception cref="CliException">A path does not exist, or no files were found.</exception>
-    public InputFiles(string[] arguments, string[] excludes, string? proofDirectory, CancellationToken cancellation)
+    public InputFiles(
+        string[] arguments, FileList? list, string[] excludes, string? proofDirectory, CancellationToken cancellation)
     {
         _excludes = excludes;
         _proofDirectory = proofDirectory is null ? null : IdentityOf(Encoding.UTF8.GetBytes(proofDirectory));
         _cancellation = cancellation;
-        List<InputRoot> roots = ToPaths(arguments).ConvertAll(AddArgument);
-        Source = new InputSource(roots, file => IsOutput(file) || IsOwnProof(file) || file.Identity == _proofDirectory);
+        List<InputRoot> roots = ToPaths(arguments).ConvertAll(path => AddRoot(path, list: null));
+        string? listIdentity = list is null ? null : AddList(list, roots);
+        HasList = list is not null;
+        Source = listIdentity is not null && arguments.Length == 0
+            ? new InputSource(listIdentity)
+            : new InputSource(roots, file => IsOutput(file) || IsOwnProof(file) || file.Identity == _proofDirectory);
         DescribeProofs();
         if (_links > MaxNamedLinks)
         {
@@ -102,9 +107,9 @@ internal sealed class InputFiles
         }
 
         // A single file or directory cannot lead to a file twice.
-        bool hasOneRoot = roots is [{ Identity: not null }];
-        DistinctFiles = hasOneRoot
-            ? Files.Count
+        bool hasNoRepeats = HasList || roots is [{ Identity: not null }];
+        DistinctFiles = hasNoRepeats
+            ? Files.Count(file => !file.IsStream)
             : Files.Where(file => !file.IsStream).DistinctBy(file => TextKey.Of(file.Identity!)).Count();
     }
 
@@ -115,6 +120,8 @@ internal sealed class InputFiles
     public int DistinctFiles { get; }
 
     public InputSource Source { get; }
+
+    public bool HasList { get; }
 
     /// <summary>A message for each file or directory that should have been sent, and could not be read.</summary>
     public List<string> Errors { get; } = [];
@@ -172,7 +179,7 @@ internal sealed class InputFiles
     }
 
     /// <summary>A path without a status may merely be out of reach. It then fails like any file that cannot be read.</summary>
-    private static void RequireExists(byte[] path)
+    private static void RequireExists(byte[] path, FileList? list)
     {
         try
         {
@@ -187,7 +194,8 @@ internal sealed class InputFiles
 
             if (error is FileNotFoundException or DirectoryNotFoundException)
             {
-                throw new CliException(ExitCode.Usage, $"{StoredName.Escape(path)} does not exist. Nothing was sent.");
+                throw list?.RefuseMissing(path)
+                    ?? new CliException(ExitCode.Usage, $"{StoredName.Escape(path)} does not exist. Nothing was sent.");
             }
         }
     }
@@ -209,25 +217,45 @@ internal sealed class InputFiles
         return null;
     }
 
-    private InputRoot AddArgument(byte[] path)
+    /// <summary>Adds the listed paths to the roots, and their files to <see cref="Files"/>.</summary>
+    /// <returns>The list's identity, or null if it is a stream.</returns>
+    private string? AddList(FileList list, List<InputRoot> roots)
+    {
+        byte[] listPath = Encoding.UTF8.GetBytes(list.Path);
+        bool isSaved = StatAndClaim(listPath).Type == FileType.Regular && listPath is not [(byte)'-'];
+        roots.AddRange(list.ReadPaths().Select(path => AddRoot(path, list)));
+
+        // 'find' prints a directory, and then its files.
+        HashSet<UInt128> known = [];
+        Files.RemoveAll(file => !file.IsStream && !known.Add(TextKey.Of(file.Identity!)));
+        return isSaved ? IdentityOfArgument(listPath, FileType.Regular) : null;
+    }
+
+    /// <summary>Returns a path's status. It claims a stream, since two readers would each get some of its bytes.</summary>
+    private FileStatus StatAndClaim(byte[] path)
+    {
+        bool isStandardInput = path is [(byte)'-'];
+        FileStatus status = isStandardInput ? FileSystem.Current.StatStandardInput() : FileSystem.Current.Stat(path);
+        bool isStream = isStandardInput || status.Type == FileType.Pipe;
+        if (isStream && !_streams.Add((status.Device, status.Inode)))
+        {
+            throw new CliException(
+                ExitCode.Usage, $"{StoredName.Escape(path)} is given twice, but can be read only once. Nothing was sent.");
+        }
+
+        return status;
+    }
+
+    /// <param name="path">The path.</param>
+    /// <param name="list">The list that names it, or null for an argument.</param>
+    private InputRoot AddRoot(byte[] path, FileList? list)
     {
         _cancellation.ThrowIfCancellationRequested();
         bool isStandardInput = path is [(byte)'-'];
-        FileStatus status = isStandardInput ? FileSystem.Current.StatStandardInput() : FileSystem.Current.Stat(path);
+        FileStatus status = StatAndClaim(path);
         if (status.Type == FileType.Unknown && !isStandardInput)
         {
-            RequireExists(path);
-        }
-
-        if (isStandardInput || status.Type == FileType.Pipe)
-        {
-            // Two readers of a stream would each get some of its bytes.
-            bool isFirstReader = _streams.Add((status.Device, status.Inode));
-            if (!isFirstReader)
-            {
-                throw new CliException(
-                    ExitCode.Usage, $"{StoredName.Escape(path)} is given twice, but can be read only once. Nothing was sent.");
-            }
+            RequireExists(path, list);
         }
 
         var root = new InputRoot(path, isStandardInput ? null : IdentityOfArgument(path, status.Type));

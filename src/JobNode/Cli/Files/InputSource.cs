@@ -26,6 +26,17 @@ internal sealed class InputSource
         Name = Describe(wildcard is null ? paths : [wildcard]);
     }
 
+    /// <summary>
+    /// Names a saved list as a wildcard. Like an inbox, one file may hold other names each time, and the cluster keeps an earlier
+    /// run of a wildcard if they have no name in common.
+    /// </summary>
+    /// <param name="list">The identity of a <see cref="FileList"/>.</param>
+    public InputSource(string list)
+    {
+        _isOutput = _ => false;
+        Name = Describe([$"{list}/*"]);
+    }
+
     public string Name { get; }
 
     /// <summary>

@@ -36,6 +36,8 @@ internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
     /// <summary>The limit allows for about six million files.</summary>
     public static FileLimit Sums { get; } = new("a list of sums", 1 << 30, "Specify the list, or split it into parts");
 
+    public static FileLimit Paths { get; } = new("a list of files", 1 << 30, "Specify a text file with one path per line");
+
     public static FileLimit Tokens { get; } = new("a token file", 16 << 20, "Specify a text file with one token per line");
 
     public static FileLimit Invitation { get; } = new("an invitation", 64 << 10, "Specify a text file with only that");
