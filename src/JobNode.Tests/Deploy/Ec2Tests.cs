@@ -89,7 +89,7 @@ public sealed class Ec2Tests : IDisposable
                 *describe-instance-types*) printf '%s\n' {c8a,c7a}".large 2 False x86_64" "c7a.medium 1 False x86_64" \
                     "m7i-flex.large 2 True x86_64" "c8g.large 2 False arm64" "g5.xlarge 4 False x86_64" ;;
                 *describe-instance-type-offerings*)
-                    printf '%s\n' "c8a.large a" "c8a.large b" {c7a.large,c7a.medium,m7i-flex.large,c8g.large,g5.xlarge}\ {a,b,c} ;;
+                    printf '%s\n' c8a.large\ {a,b} {c7a.large,c7a.medium,m7i-flex.large,c8g.large,g5.xlarge}\ {a,b,c} ;;
                 *get-parameters*ami-amazon*) echo ami-0e3 ;;
                 *get-parameters*ca-key.pem*) cat "$HOME/ca-key.pem" 2>/dev/null || true ;;
                 *get-parameters*) [ -z "${SECRETS:-}" ] || echo "$*" | grep -o '/jobnode/[^ ]*' ;;

@@ -59,7 +59,8 @@ public sealed class OtlpHandlerTests : IDisposable
 
         long dropped = ExportTwice(
             collector,
-            $"{prefix}_CERTIFICATE={own.Ca} {prefix}_CLIENT_CERTIFICATE={own.Certificate} {prefix}_CLIENT_KEY={own.Key} {unused}");
+            $"{prefix}_CERTIFICATE={own.Ca} {prefix}_CLIENT_CERTIFICATE={own.Certificate} {prefix}_CLIENT_KEY={own.Key} "
+            + unused);
 
         Assert.Equal((2, 0), (_received.Count, dropped));
     }
