@@ -60,7 +60,7 @@ __all__ = [
     "Batch", "Change", "Cluster", "Data", "EnqueueError", "IncompleteBatch", "Job", "JobNodeError", "Refused", "Result", "Sender",
     "Unreachable",
 ]
-__version__ = "0.35.0"
+__version__ = "0.36.0"
 
 
 # ---- addresses.py: Parsing the addresses of nodes. ----

@@ -17,4 +17,4 @@ __all__ = [
     "Batch", "Change", "Cluster", "Data", "EnqueueError", "IncompleteBatch", "Job", "JobNodeError", "Refused", "Result", "Sender",
     "Unreachable",
 ]
-__version__ = "0.35.0"
+__version__ = "0.36.0"
