@@ -49,8 +49,8 @@ public sealed class ClusterSettingTests
             MaxIterations = 1000,
         };
         Assert.Equal(
-            "retention=30d retention-unpulled=0 replace-after=90s drain-target=1500ms verify=7% max-jobs=10 "
-            + "max-jobs-per-client=the default max-body=3MiB max-iterations=1000",
+            "retention=30d retention-unpulled=0 replace-after=90s drain-target=1500ms verify=7% recheck=1000000000000 "
+            + "max-jobs=10 max-jobs-per-client=the default max-body=3MiB max-iterations=1000",
             string.Join(' ', ClusterSetting.All.Select(setting => $"{setting.Flag}={setting.Format(options)}")));
     }
 

@@ -68,6 +68,14 @@ internal sealed record ClusterSetting(
                 InputParser.TryParsePercent(text, out double share, out _) ? options with { VerifyShare = share } : null,
             "a percentage from 0% to 100%, such as 0.1%"),
         new(
+            "recheck",
+            options => RecheckThreshold.Format(options.RecheckFrom),
+            (options, text) => RecheckThreshold.Parse(text, out _) is { } count ? options with { RecheckFrom = count } : null,
+            RecheckThreshold.Expected)
+        {
+            IsForLeader = true,
+        },
+        new(
             "max-jobs",
             options => $"{options.MaxJobs}",
             (options, text) => ParseCount(text, Limits.MaxJobs) is { } jobs ? options with { MaxJobs = (int)jobs } : null,

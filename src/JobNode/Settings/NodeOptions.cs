@@ -46,6 +46,9 @@ internal sealed record NodeOptions
     /// <summary>The fraction of work that is spot-checked, from 0 to 1.</summary>
     public double VerifyShare { get; init; } = 0.001;
 
+    /// <summary>See <see cref="RecheckThreshold"/>.</summary>
+    public ulong RecheckFrom { get; init; } = RecheckThreshold.Default;
+
     /// <summary>The files for TLS between nodes; null for cleartext HTTP/2.</summary>
     public TlsFiles? ClusterTls { get; init; }
 

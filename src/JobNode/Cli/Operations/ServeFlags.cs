@@ -56,6 +56,13 @@ internal sealed class ServeFlags(Verb verb)
     private readonly Option<double?> _verify = verb.Define(
         Flags.Percent("--verify", "Percentage of jobs that another node spot-checks (default 0.1%)."));
 
+    private readonly Option<ulong?> _recheck = verb.Define(Flags.Value<ulong?>(
+        "--recheck",
+        "N",
+        "Compute jobs of this many iterations twice, or 'never'; SHA-256 needs four times as many (default 1e12).",
+        RecheckThreshold.Parse,
+        RecheckThreshold.Expected));
+
     private readonly Option<string?> _logFormat = verb.Define(
         Flags.Choice("--log-format", "Log format (default text).", "text", "json"));
 
@@ -135,7 +142,7 @@ internal sealed class ServeFlags(Verb verb)
     [
         ("Start a first cluster", [_dataDir, _listen, _clusterListen, _peers, _advertise, _insecure]),
         ("Grow a cluster", [_bootstrapExpect, _zone, _computeOnly, _replaceAfter, _drainTarget]),
-        ("Compute jobs", [_threads, _isa, _verify]),
+        ("Compute jobs", [_threads, _isa, _verify, _recheck]),
         ("Use your own certificates and tokens, instead of 'jobnode init'",
             [_clusterCa, _clusterCert, _clusterKey, _joinTokenFile, _apiCert, _apiKey, _apiHttp, _apiTokenFile]),
         ("Set limits", [_maxJobs, _maxJobsPerClient, _maxIterations, _maxBody, _maxConnections, _maxMemory, _minFreeDisk]),
@@ -225,6 +232,7 @@ internal sealed class ServeFlags(Verb verb)
             Threads = parsed.GetValue(_threads),
             Isa = parsed.GetValue(_isa),
             VerifyShare = parsed.GetValue(_verify) ?? defaults.VerifyShare,
+            RecheckFrom = parsed.GetValue(_recheck) ?? defaults.RecheckFrom,
             LogJson = parsed.GetValue(_logFormat) == "json",
             ClusterTls = ReadTls(parsed, _clusterCa, _clusterCert, _clusterKey) ?? defaults.ClusterTls,
             JoinTokenFile = FullPathOf(parsed.GetValue(_joinTokenFile)),
