@@ -52,7 +52,7 @@ internal abstract class HeldJobs
                 }
                 else if (!_chains.ContainsKey(id))
                 {
-                    var chain = new Chain(job, _added++);
+                    var chain = Chain.Of(job, _added++);
                     _chains.Add(id, chain);
                     _standby[chain.Function.Index].Add(chain);
                 }

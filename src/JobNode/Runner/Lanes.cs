@@ -27,6 +27,9 @@ internal sealed class Lanes(params ChainLanes[] kernels)
 
     public HashFunction Function { get; private set; } = HashFunction.Baseline;
 
+    /// <summary>Whether the lanes are for <see cref="Check"/>s. They then have no other chains.</summary>
+    public bool IsChecking { get; private set; }
+
     public ChainLanes Kernel => kernels[Function.Index];
 
     /// <summary>The time spent hashing since the last <see cref="SwitchTo"/>.</summary>
@@ -51,10 +54,11 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     /// <summary>Like <see cref="LocalQueue.Work"/>, but for this thread and since the caller last reset it.</summary>
     public (ulong Iterations, TimeSpan Time, double ExpectedSeconds) Work { get; set; }
 
-    public void SwitchTo(HashFunction function)
+    public void SwitchTo(HashFunction function, bool isChecking = false)
     {
         Invariant.That(Active == 0, "only empty lanes change their function");
         Function = function;
+        IsChecking = isChecking;
         Slice = TimeSpan.Zero;
     }
 
@@ -98,6 +102,23 @@ internal sealed class Lanes(params ChainLanes[] kernels)
         return Active > 0;
     }
 
+    /// <summary>Whether the thread has hashed for a slice, and so has one of its long chains, if it has any.</summary>
+    public bool HasHadTurn(TimeSpan slice)
+    {
+        bool hasLong = false;
+        foreach (Chain chain in Chains)
+        {
+            if (chain.Slice >= slice)
+            {
+                return true;
+            }
+
+            hasLong |= !chain.IsShort;
+        }
+
+        return !hasLong && Slice >= slice;
+    }
+
     /// <summary>Accounts for a kernel call and evicts the chains that are finished or dropped.</summary>
     public void OnAdvanced(ulong steps, TimeSpan elapsed)
     {
@@ -127,6 +148,7 @@ internal sealed class Lanes(params ChainLanes[] kernels)
             Chain chain = _chains[lane];
             chain.Done += steps;
             chain.Slice += elapsed;
+            chain.Unconfirmed?.Uncut += elapsed;
             if (chain.Left == 0 || chain.IsDropped)
             {
                 Ended.Add(Vacate(lane));
@@ -158,7 +180,8 @@ internal sealed class Lanes(params ChainLanes[] kernels)
         }
     }
 
-    private Chain Vacate(int lane)
+    /// <summary>Evicts the chain in a lane. The chain of the last lane takes its place.</summary>
+    public Chain Vacate(int lane)
     {
         Chain chain = _chains[lane];
         Kernel.Store(lane, chain.Digest.Bytes);

@@ -1,3 +1,4 @@
+using System.Threading.Channels;
 using Google.Protobuf;
 using JobNode.Hashing;
 using JobNode.Jobs;
@@ -21,6 +22,13 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
 
     /// <summary>The waiting chains that are not urgent, by <see cref="HashFunction.Index"/>.</summary>
     private readonly WaitingChains[] _waiting = [.. FunctionShares.Equal.Select(share => new WaitingChains { Share = share })];
+
+    /// <summary>By <see cref="HashFunction.Index"/>.</summary>
+    private readonly WaitingChecks[] _checks = [.. HashFunction.All.Select(_ => new WaitingChecks(threads))];
+
+    /// <summary>This is signaled when a check has failed.</summary>
+    private readonly Channel<bool> _miscalculated = Channel.CreateBounded<bool>(
+        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
     /// <summary>Each thread's <see cref="Lanes"/>, as of its last exchange.</summary>
     private readonly (HashFunction? Function, int Active, int Busy)[] _threads = new (HashFunction?, int, int)[threads];
@@ -46,6 +54,9 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
         }
     }
+
+    /// <summary>Has an item once two computations of a piece have differed. The chain repeats its unconfirmed work.</summary>
+    public ChannelReader<bool> Miscalculations => _miscalculated.Reader;
 
     protected bool HasWaiting => _waitingCount > 0;
 
@@ -96,7 +107,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
 
     /// <summary>
     /// A hash thread calls this between kernel calls. It returns the thread's finished chains, preempts those that have used up
-    /// their time slice, and refills its lanes, possibly with another function.
+    /// their time slice, and refills its lanes, possibly with another function or with checks.
     /// </summary>
     public void Exchange(int thread, Lanes lanes)
     {
@@ -108,33 +119,26 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
                 _work.Time + lanes.Work.Time,
                 _work.ExpectedSeconds + lanes.Work.ExpectedSeconds);
             lanes.Work = default;
-            ReportEnded(lanes);
-            foreach (Chain chain in lanes.Chains)
+            if (lanes.IsChecking)
             {
-                chain.Publish();
+                CompareEnded(lanes);
+            }
+            else
+            {
+                ReportEnded(thread, lanes);
+                PublishRunning(thread, lanes);
             }
 
             Charge(lanes);
-            HashFunction? urgent = _urgent.Function;
-            bool isNarrow = urgent is not null && thread == NarrowThread;
-            if (urgent is not null && !isNarrow)
+            if (FindChecks(thread, lanes) is { } function)
             {
-                Release(lanes, lanes.Active, TimeSpan.Zero, isUrgent: true);
+                TakeChecks(thread, lanes, function);
+            }
+            else if (!lanes.IsChecking || lanes.Active == 0)
+            {
+                TakeChains(thread, lanes);
             }
 
-            HashFunction function = isNarrow ? urgent! : FindNextFunction(lanes);
-            if (function != lanes.Function)
-            {
-                Release(lanes, lanes.Active, TimeSpan.Zero);
-                lanes.SwitchTo(function);
-            }
-
-            if (isNarrow)
-            {
-                TakeUrgent(lanes);
-            }
-
-            Refill(thread, lanes, isNarrow);
             _threads[thread] = (lanes.Function, lanes.Active, lanes.Busy);
             WakeIdle();
         }
@@ -146,6 +150,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     protected override void Start(Chain chain)
     {
         _waiting[chain.Function.Index].Assigned++;
+        chain.Unconfirmed = chain.IsRechecked ? new UnconfirmedWork(chain) : null;
         _urgent.TryAdd(chain);
         Enqueue(chain, isNew: true);
     }
@@ -155,13 +160,18 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
         _waiting[chain.Function.Index].Assigned--;
         if (_urgent.Remove(chain))
         {
-            ReportDropped(chain);
+            Settle(chain);
         }
         else if (chain.IsWaiting)
         {
             _waiting[chain.Function.Index].Remove(chain);
             _waitingCount--;
-            ReportDropped(chain);
+            Settle(chain);
+        }
+
+        if (chain.IsRechecked)
+        {
+            WakeIdle();
         }
     }
 
@@ -179,18 +189,163 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
                 WakeEvents[thread].Set();
             }
         }
+
+        foreach (WaitingChecks checks in _checks)
+        {
+            if (FindIdleChecker(checks) is { } thread)
+            {
+                WakeEvents[thread].Set();
+            }
+        }
+    }
+
+    private bool IsNarrow(int thread) => thread == NarrowThread && _urgent.Function is not null;
+
+    /// <summary>A thread checks its own pieces only if no other can. The narrow thread checks none.</summary>
+    private int? ExceptOwn(int thread) => _threads.Length > (IsNarrow(NarrowThread) ? 2 : 1) ? thread : null;
+
+    private bool HasChecksFor(int thread, WaitingChecks checks) => !IsNarrow(thread) && checks.HasBatch(ExceptOwn(thread));
+
+    private int? FindIdleChecker(WaitingChecks checks)
+    {
+        for (int thread = 0; thread < _threads.Length && checks.Count > 0; thread++)
+        {
+            if (_threads[thread].Active == 0 && HasChecksFor(thread, checks))
+            {
+                return thread;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Returns the function whose checks a thread should take now, or null. Checks come before all other work, so they keep up
+    /// with an urgent chain too. They cannot starve that work, since only it produces them.
+    /// </summary>
+    private HashFunction? FindChecks(int thread, Lanes lanes)
+    {
+        if (lanes is { IsChecking: true, Active: > 0 })
+        {
+            return HasChecksFor(thread, _checks[lanes.Function.Index]) ? lanes.Function : null;
+        }
+
+        for (int i = 0; i < _checks.Length; i++)
+        {
+            // The functions take turns.
+            int index = (lanes.Function.Index + 1 + i) % _checks.Length;
+            if (HasChecksFor(thread, _checks[index]) && (lanes.Active == 0 || MustInterrupt(lanes, _checks[index])))
+            {
+                return HashFunction.All[index];
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>A busy thread finishes its turn first, and leaves the checks to an idle one.</summary>
+    private bool MustInterrupt(Lanes lanes, WaitingChecks checks) =>
+        lanes.HasHadTurn(SchedulingPolicy.LaneSlice) && FindIdleChecker(checks) is null;
+
+    /// <summary>The thread's own chains take turns on the other threads meanwhile, so all chains share the cost.</summary>
+    private void TakeChecks(int thread, Lanes lanes, HashFunction function)
+    {
+        if (!lanes.IsChecking || lanes.Active == 0)
+        {
+            Release(thread, lanes, lanes.Active, TimeSpan.Zero, isUrgent: true);
+            Release(thread, lanes, lanes.Active, TimeSpan.Zero);
+            lanes.SwitchTo(function, isChecking: true);
+        }
+
+        _checks[function.Index].Fill(lanes, ExceptOwn(thread));
+    }
+
+    private void CompareEnded(Lanes lanes)
+    {
+        foreach (Check check in lanes.Ended.Cast<Check>())
+        {
+            if (!check.Owner.Unconfirmed!.Compare(check))
+            {
+                _miscalculated.Writer.TryWrite(true);
+            }
+        }
+
+        foreach (Check check in lanes.Ended.Cast<Check>())
+        {
+            UnconfirmedWork work = check.Owner.Unconfirmed!;
+            work.Confirm();
+            if (work is { IsParked: true, HasChecks: false })
+            {
+                work.IsParked = false;
+                _checks[check.Function.Index].Parked--;
+                Settle(check.Owner);
+            }
+        }
+
+        lanes.Ended.Clear();
+        Flush();
+    }
+
+    private void PublishRunning(int thread, Lanes lanes)
+    {
+        for (int lane = lanes.Active - 1; lane >= 0; lane--)
+        {
+            Chain chain = lanes.Chains[lane];
+            chain.Publish();
+            if (chain.Unconfirmed is { IsBlocking: true })
+            {
+                OnLeftLane(thread, lanes, lanes.Vacate(lane));
+            }
+            else if (chain.Unconfirmed is { HasWholePiece: true })
+            {
+                Cut(thread, lanes, chain);
+            }
+        }
+    }
+
+    private void Cut(int thread, Lanes lanes, Chain chain)
+    {
+        if (chain.Unconfirmed?.Cut() is { } check)
+        {
+            WaitingChecks checks = _checks[chain.Function.Index];
+            checks.BatchSize = lanes.Kernel.Lanes;
+            checks.Add(check, thread);
+        }
+    }
+
+    private void TakeChains(int thread, Lanes lanes)
+    {
+        bool isNarrow = IsNarrow(thread);
+        if (_urgent.Function is not null && !isNarrow)
+        {
+            Release(thread, lanes, lanes.Active, TimeSpan.Zero, isUrgent: true);
+        }
+
+        HashFunction function = isNarrow ? _urgent.Function! : FindNextFunction(lanes);
+        if (function != lanes.Function || lanes.IsChecking)
+        {
+            Release(thread, lanes, lanes.Active, TimeSpan.Zero);
+            lanes.SwitchTo(function);
+        }
+
+        if (isNarrow)
+        {
+            TakeUrgent(lanes);
+        }
+
+        Refill(thread, lanes, isNarrow);
     }
 
     /// <summary>
     /// Reports a thread's ended chains, at the pace of the backlog. A message and its log entry cost far more than a short
     /// job, so such results are collected while even more short jobs wait, and the leader need not send others yet.
     /// </summary>
-    private void ReportEnded(Lanes lanes)
+    private void ReportEnded(int thread, Lanes lanes)
     {
         bool mayWait = true;
         foreach (Chain chain in lanes.Ended)
         {
-            Complete(chain);
+            OnLeftLane(thread, lanes, chain);
             mayWait &= chain.IsShort && HasBacklog(lanes) && OutboxCount < _waiting[lanes.Function.Index].ShortCount;
         }
 
@@ -229,7 +384,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
         HashFunction best = lanes.Function;
         bool hasWork = lanes.Active + _waiting[best.Index].Count > 0;
         bool areOthersWaiting = _waitingCount != _waiting[best.Index].Count;
-        bool hasSliceLeft = hasWork && lanes.Slice < SchedulingPolicy.LaneSlice;
+        bool hasSliceLeft = hasWork && !lanes.IsChecking && lanes.Slice < SchedulingPolicy.LaneSlice;
         if (!areOthersWaiting || hasSliceLeft)
         {
             return best;
@@ -260,7 +415,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
         int excess = lanes.Active + _urgent.Waiting.Count - lanes.Kernel.NarrowLanes;
         if (excess > 0)
         {
-            Release(lanes, excess, TimeSpan.Zero);
+            Release(NarrowThread, lanes, excess, TimeSpan.Zero);
         }
 
         _urgent.Waiting.ForEach(lanes.Take);
@@ -299,11 +454,11 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
 
         if (lanes.Active > share && fewest < share)
         {
-            Release(lanes, lanes.Active - share, TimeSpan.Zero);
+            Release(thread, lanes, lanes.Active - share, TimeSpan.Zero);
         }
         else if (waiting.Count > free)
         {
-            Release(lanes, waiting.Count - free, SchedulingPolicy.LaneSlice);
+            Release(thread, lanes, waiting.Count - free, SchedulingPolicy.LaneSlice);
         }
 
         ulong minLeft = isNarrow ? SchedulingPolicy.MinIterationsBesideUrgent : 0;
@@ -315,21 +470,45 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     }
 
     /// <summary>Takes up to the given number of chains out of their lanes, if they have run for at least a slice.</summary>
-    private void Release(Lanes lanes, int max, TimeSpan slice, bool isUrgent = false)
+    private void Release(int thread, Lanes lanes, int max, TimeSpan slice, bool isUrgent = false)
     {
         var released = new List<Chain>();
         lanes.Release(max, slice, isUrgent, released);
         foreach (Chain chain in released)
         {
-            if (chain.IsDropped)
+            OnLeftLane(thread, lanes, chain);
+        }
+    }
+
+    private void OnLeftLane(int thread, Lanes lanes, Chain chain)
+    {
+        Cut(thread, lanes, chain);
+        Settle(chain);
+    }
+
+    /// <summary>Decides what becomes of a chain that neither has a lane nor waits for one.</summary>
+    private void Settle(Chain chain)
+    {
+        if (chain.Unconfirmed is { } work && (work.IsBlocking || chain.Left == 0 || chain.IsDropped))
+        {
+            if (work.HasChecks)
             {
-                ReportDropped(chain);
-                continue;
+                work.IsParked = true;
+                _checks[chain.Function.Index].Parked++;
+                return;
             }
 
-            chain.Publish();
-            Enqueue(chain, isNew: false);
+            work.DiscardIfSpoiled();
         }
+
+        if (chain.Left == 0 || chain.IsDropped)
+        {
+            Complete(chain);
+            return;
+        }
+
+        chain.Publish();
+        Enqueue(chain, isNew: false);
     }
 
     private void Enqueue(Chain chain, bool isNew)

@@ -11,5 +11,6 @@ internal static class RunnerRegistration
         .AddSingleton(provider => new HashPool(
             provider.GetRequiredService<NodeOptions>().HashThreads, kernel, provider.GetRequiredService<ILogger<HashPool>>()))
         .AddSingleton<LeaderWatch>()
+        .AddHostedSingleton<SelfQuarantine>()
         .AddHostedSingleton<RunnerService>();
 }

@@ -43,6 +43,7 @@ internal static class LogCategories
         [typeof(EventLog)] = "JobNode.Api.EventLog",
         [typeof(FrozenStates)] = "JobNode.Cluster.Snapshots",
         [typeof(HashPool)] = "JobNode.Work.HashPool",
+        [typeof(SelfQuarantine)] = "JobNode.Work.SelfQuarantine",
         [typeof(JoinToken)] = "JobNode.Hosting.JoinToken",
         [typeof(NodeHealth)] = "JobNode.Cluster.NodeCondition",
         [typeof(NodeLifetime)] = "JobNode.Cluster.NodeLife",
