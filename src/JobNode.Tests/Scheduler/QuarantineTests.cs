@@ -6,7 +6,9 @@ using JobNode.Tests.Jobs;
 
 namespace JobNode.Tests.Scheduler;
 
-/// <summary>Nodes, named by letters, take turns with one chain. Each turn computes one step.</summary>
+/// <summary>
+/// Nodes, named by letters, take turns with one chain. Each turn computes one step, and twice if its letter is a capital.
+/// </summary>
 public sealed class QuarantineTests
 {
     /// <summary>Only every second step is checkpointed, so the log may be on either side of a rollback.</summary>
@@ -30,7 +32,10 @@ public sealed class QuarantineTests
     [InlineData("abax", 3)]
     [InlineData("aaxbb", 2)]
     [InlineData("axaxa", 1)]
-    public void A_chain_returns_to_where_the_faulty_node_first_took_it(string turns, int kept)
+    [InlineData("XXXX", 4)]
+    [InlineData("aXXB", 4)]
+    [InlineData("xXXx", 3)]
+    public void A_chain_returns_to_where_the_faulty_node_first_took_it_but_keeps_what_was_rechecked(string turns, int kept)
     {
         TakeTurns(turns);
         Quarantine('x');
@@ -63,6 +68,7 @@ public sealed class QuarantineTests
     [InlineData("", 0)]
     [InlineData("aba", 3)]
     [InlineData("axa", 1)]
+    [InlineData("XXX", 3)]
     public void The_result_of_a_faulty_node_is_discarded_with_its_earlier_work(string turns, int kept)
     {
         TakeTurns(turns);
@@ -114,6 +120,19 @@ public sealed class QuarantineTests
         AssertSteps(0);
     }
 
+    [Theory]
+    [InlineData("x", 0)]
+    [InlineData("w", 3)]
+    public void Rechecked_progress_is_discarded_only_if_the_reference_has_refuted_its_node(string convicted, int kept)
+    {
+        _dispatcher = new Dispatcher(() => 1, new FirstPiece());
+        TakeTurns("XXX");
+        ComputedPiece piece = FinishAndCheck('b');
+        _dispatcher.Arbitrate(piece, new Ruling(IsConfirmed: false, Faulty: [new Member { Id = convicted }], Reason: ""));
+        Decide();
+        AssertSteps(kept);
+    }
+
     private void AssertSteps(int steps)
     {
         (ulong, Digest512) expected = (1 + ((ulong)steps * Step), Digest512.From(RandomCommands.Digest(steps).Span));
@@ -128,8 +147,8 @@ public sealed class QuarantineTests
     {
         foreach (char node in nodes)
         {
-            RunnerState runner = Join(node);
-            _dispatcher.Advance(runner, [NextStep()], isFinal: false);
+            RunnerState runner = Join(char.ToLowerInvariant(node));
+            _dispatcher.Advance(runner, [new(NextStep()) { IsRechecked = char.IsUpper(node) }], isFinal: false);
             _dispatcher.Leave(runner);
         }
     }

@@ -18,7 +18,7 @@ internal sealed class Checkpoints
     {
         TimeSpan reportDelay = runner.Pacing.ReportInterval - SchedulingPolicy.HeartbeatInterval;
         double seconds = SchedulingPolicy.CheckpointSeconds - reportDelay.TotalSeconds;
-        double iterations = seconds * runner.LanesOf(job.Function).Speed.LaneRate;
+        double iterations = seconds * runner.LanesOf(job.Function).Speed.LaneRate / job.Passes;
         return !job.IsShort && job.SinceCheckpoint > Math.Min(iterations, job.CheckpointInterval);
     }
 

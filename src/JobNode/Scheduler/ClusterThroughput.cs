@@ -10,6 +10,7 @@ namespace JobNode.Scheduler;
 internal sealed class ClusterThroughput
 {
     private readonly List<double> _rates = [0];
+    private readonly double _threads;
 
     /// <param name="members">The nodes that accept jobs.</param>
     /// <param name="function">The function that has the nodes to itself.</param>
@@ -17,6 +18,7 @@ internal sealed class ClusterThroughput
     {
         NodeSpeed[] nodes = [.. members.Select(member => NodeSpeed.Of(member, function)).Where(node => node.Lanes > 0)];
         Function = function;
+        _threads = nodes.Sum(node => node.Threads);
         ShortPrefetch = nodes.Sum(node => node.ShortPrefetch);
         var free = new PriorityQueue<(NodeSpeed Node, int Chains), double>(
             nodes.Select(node => ((node, 0), -node.ChainRateOf(1))));
@@ -43,4 +45,13 @@ internal sealed class ClusterThroughput
 
     /// <summary>Total iterations per second for the given number of chains.</summary>
     public double RateOf(int chains) => _rates[Math.Clamp(chains, 1, Lanes)];
+
+    /// <summary>
+    /// The fraction of their speed that chains keep if some are computed twice. The checks run in full lanes, on idle threads
+    /// first, and then slow all chains alike.
+    /// </summary>
+    /// <param name="chains">The running chains.</param>
+    /// <param name="recheckedRate">The iterations per second that the rechecked ones would do without their checks.</param>
+    public double SpeedBesideChecks(int chains, double recheckedRate) =>
+        Math.Min(1, 1 / (Math.Min(1, chains / _threads) + (recheckedRate / FullRate)));
 }

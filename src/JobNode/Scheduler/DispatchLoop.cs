@@ -16,6 +16,7 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed partial class DispatchLoop(
     Dispatcher dispatcher,
+    Func<RecheckRule> recheck,
     ExpectedRunners expectedRunners,
     ReplicatedJobs jobs,
     Proposer proposer,
@@ -166,6 +167,7 @@ internal sealed partial class DispatchLoop(
 
     private void RunPass()
     {
+        dispatcher.SetRecheck(recheck());
         bool canWait = true;
         for (int left = _actions.Reader.Count; left > 0; left--)
         {

@@ -12,6 +12,9 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
 {
     private readonly (Digest512 Digest, ulong Done) _origin = (pending.Digest, pending.Done);
     private Contributor? _lastContributor;
+
+    /// <summary>The latest progress that a runner has computed twice, or null. A quarantine spares it.</summary>
+    private Point? _confirmed;
     private ulong _doneWhenAssigned;
     private ReadyQueue? _readyQueue;
 
@@ -28,6 +31,15 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
     public RunnerState? Runner { get; private set; }
 
     public ulong Iterations { get; } = pending.Iterations;
+
+    /// <summary>See <see cref="Continuation.ChainLengthOf"/>.</summary>
+    public UInt128 ChainLength { get; init; }
+
+    /// <summary>See <see cref="RecheckRule"/>. It must not change while the job is assigned.</summary>
+    public bool IsRechecked { get; set; }
+
+    /// <summary>How often each iteration is computed.</summary>
+    public uint Passes => IsRechecked ? 2u : 1u;
 
     /// <summary>The queues of the job's client, for its function and length.</summary>
     public ClientQueues ClientQueues => queues;
@@ -176,7 +188,7 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
         bool isOnlyReport = done == Iterations && Done == InitialDone;
         if (!isOnlyReport && FindContributor(by.Member.Id) is null)
         {
-            _lastContributor = new Contributor(by.Member.Id, Digest, Done, _lastContributor);
+            _lastContributor = new Contributor(by.Member.Id, new Point(Digest, Done), _lastContributor);
         }
 
         Digest = digest;
@@ -187,26 +199,36 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
         }
     }
 
+    /// <summary>Records that the runner has computed the current progress twice. A result still awaits its spot check.</summary>
+    public void Confirm() => _confirmed = new Point(Digest, Done);
+
+    /// <summary>Lets a rollback discard confirmed progress too, because the reference implementation has refuted some.</summary>
+    public void Refute() => _confirmed = null;
+
     /// <summary>Whether the node holds the job or has computed any part of it.</summary>
     public bool DependsOn(string node) => Runner?.Member.Id == node || FindContributor(node) is not null;
 
     /// <summary>
-    /// Rolls a withdrawn job back to where the node first took it under this leader. If the node has reported nothing, the job
-    /// keeps its progress.
+    /// Rolls a withdrawn job back to where the node first took it under this leader, but not beyond its confirmed progress. If
+    /// the node has reported nothing, the job keeps its progress.
     /// </summary>
     public void RestartBefore(string node)
     {
         ChainId = JobId.Create(DateTimeOffset.UnixEpoch);
         if (FindContributor(node) is { } contributor)
         {
-            Digest = contributor.StartDigest;
-            Done = contributor.StartDone;
-            _lastContributor = contributor.Previous;
+            Point start = contributor.Start;
+            (Digest, Done) = _confirmed?.Done > start.Done ? _confirmed : start;
         }
         else if (Done == Iterations)
         {
             Digest = _origin.Digest;
             Done = _origin.Done;
+        }
+
+        while (_lastContributor?.Start.Done >= Done)
+        {
+            _lastContributor = _lastContributor.Previous;
         }
 
         Checkpointed = Done;
@@ -268,7 +290,9 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
     /// A node that has computed a part of the chain, and the state before its first report. That state depends only on the
     /// origin and on the previous contributors.
     /// </summary>
-    private sealed record Contributor(string Node, Digest512 StartDigest, ulong StartDone, Contributor? Previous);
+    private sealed record Contributor(string Node, Point Start, Contributor? Previous);
+
+    private sealed record Point(Digest512 Digest, ulong Done);
 }
 
 /// <summary>Where a <see cref="DispatchedJob"/> is.</summary>

@@ -21,7 +21,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
     private Decisions _decisions = new();
     private long _tick;
 
-    public LoadedJobs Jobs { get; } = new();
+    public LoadedJobs Jobs { get; init; } = new();
 
     public Pacing Pacing { get; private set; } = Pacing.None;
 
@@ -72,7 +72,12 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
 
             job.AssignTo(runner);
             History.Record(job, unixMs, wasRunning: true);
-            OnAdvanced(job);
+            OnReported(job, message);
+            if (message.IsRechecked != job.IsRechecked)
+            {
+                // An earlier leader had another threshold, or none. Only a new assignment tells the runner.
+                Revoke(job);
+            }
         }
     }
 
@@ -164,7 +169,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
             if (job.IsProgress(message))
             {
                 Advance(runner, job, Digest512.From(message.Digest.Span), message.Done);
-                OnAdvanced(job);
+                OnReported(job, message);
             }
 
             if (isFinal && job.Stage == Stage.Revoking)
@@ -226,12 +231,37 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         OnQuarantineChanged(added);
     }
 
+    /// <summary>Applies the rule to the loaded jobs too. A running one is assigned anew if its treatment changes.</summary>
+    public void SetRecheck(RecheckRule rule)
+    {
+        if (rule == Jobs.Recheck)
+        {
+            return;
+        }
+
+        Jobs.Recheck = rule;
+        foreach (DispatchedJob job in Jobs.All.Where(job => job.IsRechecked != rule.Covers(job.ChainLength, job.Function)))
+        {
+            if (job.Stage == Stage.Assigned)
+            {
+                Revoke(job);
+            }
+
+            job.IsRechecked = !job.IsRechecked;
+        }
+    }
+
     /// <summary>Carries out the ruling on a failed spot check.</summary>
     public void Arbitrate(ComputedPiece piece, Ruling ruling)
     {
         Member[] added = [.. ruling.Faulty.Where(node => !IsQuarantined(node.Id))];
         _decisions.Faulty.AddRange(added.Select(node => (node, ruling.Reason)));
         _convicted.UnionWith(added.Select(node => node.Id));
+        if (!ruling.IsConfirmed && ruling.Faulty.Any(node => node.Id == piece.By.Member.Id))
+        {
+            // The node has made the same mistake twice.
+            piece.Job.Refute();
+        }
 
         // This comes first, because a faulty witness may have computed another piece of the same job.
         OnQuarantineChanged(Array.ConvertAll(added, node => node.Id));
@@ -271,7 +301,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
 
     /// <summary>
     /// Revokes the jobs and spot checks of newly quarantined nodes. Every chain that one has contributed to is rolled back to
-    /// where that node first took it.
+    /// where that node first took it, or to its confirmed progress.
     /// </summary>
     private void OnQuarantineChanged(string[] added)
     {
@@ -288,7 +318,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
 
     private void Advance(RunnerState runner, DispatchedJob job, Digest512 digest, ulong done)
     {
-        Saturation.OnWork(runner.LanesOf(job.Function), done - job.Done);
+        Saturation.OnWork(runner.LanesOf(job.Function), (double)(done - job.Done) * job.Passes);
         SpotChecks.Sample(job, runner, digest, done);
         job.Advance(digest, done, runner);
     }
@@ -391,8 +421,13 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
     }
 
     /// <summary>Does all that depends on a job's progress, so that no tick has to visit the running jobs.</summary>
-    private void OnAdvanced(DispatchedJob job)
+    private void OnReported(DispatchedJob job, ChainState report)
     {
+        if (report.IsRechecked)
+        {
+            job.Confirm();
+        }
+
         RunnerState? runner = job.Stage == Stage.Assigned ? job.Runner : null;
         if (job.IsPaused || (runner is not null && Checkpoints.IsDue(job, runner)))
         {
@@ -492,12 +527,18 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
             job.Runner!.Outbox.Drop(job.ChainId);
         }
 
+        ulong before = job.Done;
         Unload(job);
         Jobs.RestartBefore(node, job);
         SpotChecks.OnRestarted(job);
 
-        // The log may be ahead of this point or behind it. It ignores the command that leads the wrong way.
-        _decisions.Commands.Add(new Command { Recall = job.ToMessage(job.Id) });
+        // The log may be ahead of this point or behind it. It ignores the command that leads the wrong way. If nothing of a
+        // rechecked chain is discarded, the log can be ahead only by an earlier leader's checkpoint, which is confirmed.
+        if (!job.IsRechecked || job.Done < before)
+        {
+            _decisions.Commands.Add(new Command { Recall = job.ToMessage(job.Id) });
+        }
+
         if (job.Done > job.InitialDone)
         {
             _decisions.Commands.Add(job.Checkpoint());

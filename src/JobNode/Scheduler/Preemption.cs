@@ -135,7 +135,7 @@ internal sealed class Preemption(FairShares shares)
             return null;
         }
 
-        bool isOwedLane = (next.ClientQueues.Lanes + 1, next.ClientQueues.ServedUntil)
+        bool isOwedLane = (next.ClientQueues.Lanes + running.Passes, next.ClientQueues.ServedUntil)
             .CompareTo((running.ClientQueues.Lanes, running.ClientQueues.ServedUntil)) <= 0;
         if (next.Rank > running.Rank || (next.Rank == running.Rank && isOwedLane))
         {

@@ -27,7 +27,7 @@ internal sealed class SaturationMeter
     public double FedShare { get; private set; }
 
     /// <summary>Counts work that a runner has reported.</summary>
-    public void OnWork(RunnerLanes lanes, ulong iterations)
+    public void OnWork(RunnerLanes lanes, double iterations)
     {
         if (lanes.Speed.FullRate > 0)
         {

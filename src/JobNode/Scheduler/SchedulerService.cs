@@ -52,7 +52,11 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         _time = time;
         _failureClock = failureClock;
         _createLoop = () => new DispatchLoop(
-            new Dispatcher(() => settings.Current.VerifyShare, Random.Shared),
+            new Dispatcher(() => settings.Current.VerifyShare, Random.Shared)
+            {
+                Jobs = new() { ReadChainLength = job => jobs.Read(tables => Continuation.ChainLengthOf(tables, job)) },
+            },
+            () => new RecheckRule(settings.Current.RecheckFrom),
             new ExpectedRunners(view.Report, raft.IsUnavailable),
             jobs,
             proposer,

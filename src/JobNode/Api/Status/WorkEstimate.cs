@@ -23,7 +23,7 @@ internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsB
 
     /// <summary>Estimates how long these jobs take on an idle cluster. Each job is a sequential hash chain that occupies one SIMD
     /// lane. So they run in rounds of one job per lane, and the last round may leave lanes idle.</summary>
-    public static WorkEstimate Of(Report report, HashFunction function, ulong jobs, ulong iterations)
+    public static WorkEstimate Of(Report report, HashFunction function, ulong jobs, ulong iterations, RecheckRule recheck)
     {
         var cluster = new ClusterThroughput(
             [.. report.Members.Where(node => node is { IsUnreachable: false, Draining: false, Threads: > 0, Quarantine: "" })],
@@ -32,12 +32,18 @@ internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsB
         if (cluster.FullRate > 0)
         {
             int rest = (int)(jobs % (ulong)cluster.Lanes);
-            double fullRounds = ((double)jobs - rest) / cluster.FullRate;
-            double lastRound = rest / cluster.RateOf(rest);
+            double fullRounds = ((double)jobs - rest) / RateOf(cluster.Lanes);
+            double lastRound = rest / RateOf(rest);
             seconds = iterations * (fullRounds + lastRound);
         }
 
         return new($"{iterations}", seconds, IsBusy: report.Pending + report.Running > report.Paused);
+
+        double RateOf(int chains)
+        {
+            double rate = cluster.RateOf(chains);
+            return recheck.Covers(iterations, function) ? rate * cluster.SpeedBesideChecks(chains, rate) : rate;
+        }
     }
 
     private static async Task<IResult> RespondAsync(
@@ -54,6 +60,7 @@ internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsB
         }
 
         Report report = await reports.FetchAsync(http.RequestAborted) ?? new Report();
-        return new JsonResponse(Of(report, Query.ParseHash(hash), Query.ParseFiles(jobs), count));
+        var recheck = new RecheckRule(options.RecheckFrom);
+        return new JsonResponse(Of(report, Query.ParseHash(hash), Query.ParseFiles(jobs), count, recheck));
     }
 }

@@ -34,6 +34,8 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
     /// <summary>Caches the last lookup, because consecutive jobs usually have the same key.</summary>
     private ((int Queue, int Size) Key, List<JobGroup> Groups) _last = ((-1, 0), []);
 
+    public RecheckRule Recheck { get; init; } = RecheckRule.Never;
+
     /// <summary>The groups are valid only after <see cref="Read"/> has returned false.</summary>
     public IReadOnlyCollection<JobGroup> Groups => field ??= [.. _groups.Values.SelectMany(groups => groups)];
 
@@ -65,7 +67,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
                 && queue.TryNext(_sequence, out ulong sequence, out int slot, skipHidden: true))
             {
                 _sequence = sequence + 1;
-                Add(tables.Jobs[slot], queue.Count);
+                Add(tables, tables.Jobs[slot], queue.Count);
             }
             else
             {
@@ -126,7 +128,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
         ? group.Run.Jobs < _jobsPerGroup
         : group.Jobs < Math.Min(_jobsPerGroup, 1 + ((long)queued * _queues.Count / (4 * MaxGroups)));
 
-    private void Add(in JobRecord job, int queued)
+    private void Add(JobTables tables, in JobRecord job, int queued)
     {
         (int Queue, int Size) key = KeyOf(job);
         if (key != _last.Key)
@@ -152,6 +154,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
         {
             Key = key,
             IsOpen = isUnstarted,
+            Passes = Recheck.Covers(tables, job) ? 2 : 1,
             IsOverdue = started.IsOverdue,
             Slowdown = started.Slowdown,
             UrgentSeconds = started.UrgentSeconds,

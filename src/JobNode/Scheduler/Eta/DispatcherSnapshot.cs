@@ -13,6 +13,8 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
 {
     public IReadOnlyCollection<Narrowing> Narrowings { get; init; } = [];
 
+    public RecheckRule Recheck { get; private init; } = RecheckRule.Never;
+
     public static DispatcherSnapshot Of(Dispatcher dispatcher)
     {
         RunnerState[] runners = [.. dispatcher.Runners.Where(runner => runner.AcceptsJobs)];
@@ -21,7 +23,11 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
         Dictionary<RunnerState, Narrowing> narrowings =
             runners.Where(runner => runner.Urgent.Count > 0).ToDictionary(runner => runner, Narrowing.Of);
         IEnumerable<DispatchedJob> started = dispatcher.Jobs.All.Where(job => !job.IsShort && !job.IsUnstarted);
-        return new(nodes, started.ToDictionary(job => job.Id, Describe)) { Narrowings = narrowings.Values };
+        return new(nodes, started.ToDictionary(job => job.Id, Describe))
+        {
+            Narrowings = narrowings.Values,
+            Recheck = dispatcher.Jobs.Recheck,
+        };
 
         double MeanLaneRateOf(HashFunction function)
         {

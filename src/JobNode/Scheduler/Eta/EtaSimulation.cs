@@ -51,6 +51,15 @@ internal static class EtaSimulation
 
         (double Long, double Short) Rates()
         {
+            (double longRate, double shortRate) = RatesWithoutChecks();
+            double speed = throughput.SpeedBesideChecks(
+                shortJobs.Busy == 0 ? longJobs.Busy : throughput.Lanes,
+                (longJobs.Rechecked * longRate) + (shortJobs.Rechecked * shortRate));
+            return (longRate * speed, shortRate * speed);
+        }
+
+        (double Long, double Short) RatesWithoutChecks()
+        {
             if (shortJobs.Busy == 0)
             {
                 return (throughput.RateOf(longJobs.Busy) / Math.Max(1, longJobs.Busy), 0);

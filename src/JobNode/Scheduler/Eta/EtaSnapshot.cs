@@ -140,7 +140,7 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
             var demand = new LaneDemand(
                 backlog.Groups
                     .Where(group => group.Left > 0 && group.Function == cluster.Function)
-                    .Select(group => (group.Jobs, group.Left / laneRate / SecondsLeft(group))),
+                    .Select(group => (group.Jobs * group.Passes, group.Left / laneRate / SecondsLeft(group))),
                 cluster);
             clusters += countLanes(demand) / cluster.Lanes;
         }

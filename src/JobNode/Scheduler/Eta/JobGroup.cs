@@ -22,6 +22,9 @@ internal sealed class JobGroup(in JobRecord first, double left)
 
     public bool IsOverdue { get; init; }
 
+    /// <inheritdoc cref="DispatchedJob.Passes"/>
+    public int Passes { get; init; } = 1;
+
     /// <summary>See <see cref="StartedJob.Slowdown"/>.</summary>
     public double? Slowdown { get; init; }
 

@@ -6,7 +6,8 @@ namespace JobNode.Scheduler.Eta;
 /// </summary>
 /// <remarks>
 /// So there are only two speeds, each with one virtual clock, and no step visits all clients. Without arrivals the share only
-/// grows, so a client becomes satisfied once, and n groups take O(n log n).
+/// grows, so a client becomes satisfied once, and n groups take O(n log n). A limited client pays for the checks of its
+/// jobs out of its share, so they take twice as long. The checks of a satisfied one slow all lanes (<see cref="Rechecked"/>).
 /// </remarks>
 internal sealed class SharedLanes
 {
@@ -43,6 +44,9 @@ internal sealed class SharedLanes
     /// <summary>The number of lanes in use.</summary>
     public int Busy => _limited.Count > 0 ? _lanes : _fast.Count;
 
+    /// <summary>The lanes of satisfied clients whose jobs are computed twice.</summary>
+    public int Rechecked { get; private set; }
+
     /// <summary>The harmonic mean of the running jobs' iterations.</summary>
     public double JobLength => _running.Groups / _running.JobsPerIteration;
 
@@ -70,7 +74,9 @@ internal sealed class SharedLanes
     {
         if (UntilFast <= UntilSlow)
         {
-            Finish(_fast.Dequeue(), now);
+            JobGroup group = _fast.Dequeue();
+            Rechecked -= group.Passes - 1;
+            Finish(group, now);
         }
         else
         {
@@ -123,15 +129,19 @@ internal sealed class SharedLanes
             JobGroup group = client.Groups[client.Started];
             group.Begin(now);
             Count(group, 1);
-            client.Ends[client.Started] = _clock.Slow + (group.Left * group.Jobs * (group.Slowdown ?? _slowdownAt(now)));
+            double work = group.Left * group.Jobs * group.Passes;
+            client.Ends[client.Started] = _clock.Slow + (work * (group.Slowdown ?? _slowdownAt(now)));
             _slow.Enqueue((client, client.Started), client.Ends[client.Started]);
         }
 
         if (client.Groups.Length - client.Finished <= _served.Floor)
         {
             _limited.Remove(client);
-            _fast.EnqueueRange(client.Groups.Zip(client.Ends, (group, end) => (group, End: end - _clock.Slow + _clock.Fast))
-                .Where(running => !double.IsNaN(running.End)));
+            foreach ((JobGroup group, double end) in client.Groups.Zip(client.Ends).Where(each => !double.IsNaN(each.Second)))
+            {
+                _fast.Enqueue(group, ((end - _clock.Slow) / group.Passes) + _clock.Fast);
+                Rechecked += group.Passes - 1;
+            }
         }
     }
 

@@ -26,7 +26,7 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<ReadyQue
     /// <summary>The number of the client's assigned jobs.</summary>
     public int Assigned { get; set; }
 
-    /// <summary>The lanes that the client's long jobs claim (<see cref="Lookahead"/>).</summary>
+    /// <summary>The lanes that the client's long jobs claim (<see cref="Lookahead"/>). A rechecked one counts twice.</summary>
     public double Lanes { get; private set; }
 
     /// <summary>The client's loaded jobs that have made progress since their last checkpoint.</summary>

@@ -65,22 +65,23 @@ internal sealed class FairShares(HashFunction function, bool isShort)
     {
         _virtualTime = Math.Max(_virtualTime, job.ClientQueues.ServedUntil);
         job.ClientQueues.ServedUntil = _virtualTime;
-        Charge(job.ClientQueues, (SchedulingPolicy.JobCostIterations * function.IterationsPerUnit) + (isShort ? job.Left : 0));
+        ulong work = isShort ? job.Left * job.Passes : 0;
+        Charge(job.ClientQueues, (SchedulingPolicy.JobCostIterations * function.IterationsPerUnit) + work);
     }
 
-    /// <summary>Records iterations that were done for a client.</summary>
-    public void OnProgress(ClientQueues queues, ulong iterations)
+    /// <summary>Records iterations that were done on a client's job.</summary>
+    public void OnProgress(DispatchedJob job, ulong iterations)
     {
         if (!isShort)
         {
-            Charge(queues, iterations);
+            Charge(job.ClientQueues, (UInt128)iterations * job.Passes);
         }
     }
 
-    private void Charge(ClientQueues queues, ulong iterations)
+    private void Charge(ClientQueues queues, UInt128 iterations)
     {
         ulong maxLead = MaxLeadSlices * SchedulingPolicy.SliceOf(function);
-        queues.ServedUntil = Math.Min(queues.ServedUntil + (long)Math.Min(iterations, maxLead), _virtualTime + (long)maxLead);
+        queues.ServedUntil = Math.Min(queues.ServedUntil + (long)UInt128.Min(iterations, maxLead), _virtualTime + (long)maxLead);
         OnChanged(queues);
     }
 

@@ -33,6 +33,12 @@ internal sealed class LoadedJobs
     /// <summary>The <see cref="PendingQueue.Version"/> at the last refill.</summary>
     private long _version;
 
+    /// <summary>Applies to the jobs that are added from now on.</summary>
+    public RecheckRule Recheck { get; set; } = RecheckRule.Never;
+
+    /// <summary>Reads <see cref="Continuation.ChainLengthOf"/>, for a job with a proof.</summary>
+    public Func<JobRecord, UInt128> ReadChainLength { get; init; } = job => job.Iterations;
+
     public IEnumerable<DispatchedJob> All => _jobs.Where(entry => entry.Key == entry.Value.Id).Select(entry => entry.Value);
 
     /// <summary>The number of unfinished jobs that are not paused, whether loaded or not, as of the last refill.</summary>
@@ -60,7 +66,13 @@ internal sealed class LoadedJobs
     /// <summary>Adds a job without making it ready.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
-        var job = new DispatchedJob(pending, OwnerOf(pending));
+        ClientQueues owner = OwnerOf(pending);
+        UInt128 length = pending.HasProof ? ReadChainLength(pending) : pending.Iterations;
+        var job = new DispatchedJob(pending, owner)
+        {
+            ChainLength = length,
+            IsRechecked = Recheck.Covers(length, owner.Function),
+        };
         _jobs.Add(job.Id, job);
         return job;
     }

@@ -59,7 +59,7 @@ internal sealed class ReadyQueue(ClientQueues queues, int priority, Queue<ReadyQ
     public void OnProgress(DispatchedJob job, ulong iterations)
     {
         Aging.Credit(job, iterations);
-        queues.Shares.OnProgress(queues, iterations);
+        queues.Shares.OnProgress(job, iterations);
         MarkStale();
     }
 

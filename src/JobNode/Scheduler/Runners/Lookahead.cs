@@ -147,7 +147,7 @@ internal sealed class Lookahead(RunnerLanes lanes)
             change *= _standbyWeight;
         }
 
-        assignment.Job.ClientQueues.ClaimLanes(change);
+        assignment.Job.ClientQueues.ClaimLanes(change * assignment.Job.Passes);
     }
 
     private void WeighSuccessors()
@@ -161,7 +161,7 @@ internal sealed class Lookahead(RunnerLanes lanes)
 
         foreach (Assignment successor in _standby)
         {
-            successor.Job.ClientQueues.ClaimLanes(successor.Claim * (weight - _standbyWeight));
+            successor.Job.ClientQueues.ClaimLanes(successor.Claim * (weight - _standbyWeight) * successor.Job.Passes);
         }
 
         _standbyWeight = weight;

@@ -114,6 +114,7 @@ internal sealed class RunnerOutbox(RunnerState runner)
     {
         ChainState message = job.ToMessage(job.ChainId);
         message.HasProof = job.HasProof;
+        message.IsRechecked = job.IsRechecked;
         message.IsStandby = !job.IsShort && runner.LanesOf(job.Function).Lookahead.IsStandby(job);
         return message;
     }
