@@ -26,6 +26,7 @@ internal static class BenchmarkSuite
         new("growth", "Every route, at one and at ten times the state", 1, GrowthBenchmark.RunAsync),
         new("lanes", "Lane utilization", 3, run => new ClusterBenchmarks(run).FillLanesAsync()),
         new("urgent", "An urgent chain on a busy node, compared with an idle one", 5, UrgentChain.RunAsync),
+        new("recheck", "A lone chain that is computed twice, compared with once", 5, RecheckedChain.RunAsync),
         new("lock", "A time lock on the cluster, compared with plain long jobs", 3, LockRate.RunAsync),
         new("failover", "Failover time", 5, run => new ClusterBenchmarks(run).KillLeadersAsync()),
         new("slowdisk", "Leader stability on slow disks", 1, run => new ClusterBenchmarks(run).CountElectionsAsync()),

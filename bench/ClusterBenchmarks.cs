@@ -12,7 +12,8 @@ internal sealed class ClusterBenchmarks(BenchRun run)
 {
     private const ulong ShortJob = 1_000;
     private const ulong LongJob = 500_000;
-    private const ulong EndlessJob = 1_000_000_000_000;
+    /// <summary>Too short to be rechecked.</summary>
+    private const ulong EndlessJob = 900_000_000_000;
     private const long SyncDelayMs = 200;
 
     private static readonly byte[] SmallBody = new byte[100];

@@ -24,7 +24,7 @@ internal static class UrgentChain
             int sent = 0;
             foreach (int others in (int[])[7, 100])
             {
-                await client.EnqueueManyAsync(Enumerable.Repeat(JobInput.FromBytes(new byte[1]), others - sent), 1L << 40);
+                await client.EnqueueManyAsync(Enumerable.Repeat(JobInput.FromBytes(new byte[1]), others - sent), 1L << 39);
                 sent = others;
                 await Task.Delay(TimeSpan.FromSeconds(1));
                 emit($"time / time on an idle node, beside {others} jobs", await TimeAsync() / alone);
