@@ -76,7 +76,7 @@ check_constraints() {
 is_duration() {
     TEXT=$1 awk 'BEGIN {
         count = split("ms .001 msec .001 millisecond .001 s 1 sec 1 second 1 m 60 min 60 minute 60 h 3600 hr 3600 hour 3600 " \
-            "d 86400 day 86400 w 604800 week 604800", table)
+            "d 86400 day 86400 w 604800 week 604800 y 31536000 yr 31536000 year 31536000", table)
         for (i = 1; i < count; i += 2) units[table[i]] = units[table[i] "s"] = table[i + 1]
         units["ms"] = .001
         rest = ENVIRON["TEXT"] ~ /[0-9]$/ && ENVIRON["TEXT"] !~ /[A-DF-Za-df-z]/ ? ENVIRON["TEXT"] "s" : ENVIRON["TEXT"]

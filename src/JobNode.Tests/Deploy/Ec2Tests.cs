@@ -375,7 +375,7 @@ public sealed class Ec2Tests : IDisposable
 
     [Theory]
     [InlineData("is_duration", "10m 10M 10Min 90 1.5 1h30m 1H30M 2days 500ms 5secs 1e3 1e3s .5h 1.000s 0.125s 1000.000s 1,5h")]
-    [InlineData("is_duration", "0 ten m 1h30 -5m 10mo 1y 10% 36500d 36501d 5000w1501d 1..5s $(id)")]
+    [InlineData("is_duration", "0 ten m 1h30 -5m 10mo 1y 2yrs 100years 101y 10% 36500d 36501d 5000w1501d 1..5s $(id)")]
     [InlineData("is_host", "jobs.example.com JOBS 10.0.0.1 127.1 0 5000 010.0.0.1 10.0.0.01 01.example.com 1a")]
     public async Task The_script_accepts_the_same_values_as_a_node(string check, string values)
     {

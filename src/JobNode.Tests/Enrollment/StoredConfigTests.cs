@@ -67,6 +67,8 @@ public sealed class StoredConfigTests
 
     [Theory]
     [InlineData("retention", "720h", "30d")]
+    [InlineData("retention", "1y", "365d")]
+    [InlineData("retention", "2w", "14d")]
     [InlineData("retention", "30", null)]
     [InlineData("retention", "Never", "36500d")]
     [InlineData("retention-unpulled", "never", "0")]

@@ -66,6 +66,9 @@ public sealed class InputParserTests
     [InlineData("1.5h", 5400)]
     [InlineData("7d", 604_800)]
     [InlineData("2 weeks", 1_209_600)]
+    [InlineData("1y", 31_536_000)]
+    [InlineData("1yr2w", 32_745_600)]
+    [InlineData("100 years", 3_153_600_000)]
     [InlineData("0", 0)]
     public void A_duration_is_parsed_in_every_unambiguous_form(string text, double seconds)
     {
@@ -83,6 +86,7 @@ public sealed class InputParserTests
     [InlineData("10:30", null)]
     [InlineData("soon", null)]
     [InlineData("999999d", null)]
+    [InlineData("101y", null)]
     [InlineData("", null)]
     public void An_invalid_or_ambiguous_duration_is_rejected(string text, string? expected)
     {

@@ -13,7 +13,7 @@ namespace JobNode.Cli;
 internal static class Flags
 {
     private static string ExpectedTime =>
-        $"a time such as 500ms, 90s, 30m, 12h or 7d, up to {InputParser.MaxDuration.TotalDays}d";
+        $"a time such as 500ms, 90s, 30m, 12h, 7d, 2w or 1y, up to {InputParser.MaxDuration.TotalDays}d";
 
     public static Option<bool> Switch(string name, string description) => new(name) { Description = description };
 

@@ -31,7 +31,8 @@ internal static partial class InputParser
         (60, "m min minute"),
         (3600, "h hr hour"),
         (86_400, "d day"),
-        (604_800, "w week"));
+        (604_800, "w week"),
+        (365 * 86_400, "y yr year"));
 
     // Single-letter units are binary, as in systemd and Docker.
     private static readonly Dictionary<string, double> SizeUnits = UnitTable(
@@ -99,8 +100,8 @@ internal static partial class InputParser
     }
 
     /// <summary>
-    /// Parses a duration, such as 500ms, 90s, 1h30m or 7 days. A bare number means seconds, but if <paramref name="needsUnit"/>
-    /// is set, only 0 may omit the unit.
+    /// Parses a duration, such as 500ms, 90s, 1h30m or 7 days. A year has 365 days. A bare number means seconds, but if
+    /// <paramref name="needsUnit"/> is set, only 0 may omit the unit.
     /// </summary>
     public static bool TryParseDuration(string text, bool needsUnit, out TimeSpan duration, out string? hint)
     {
