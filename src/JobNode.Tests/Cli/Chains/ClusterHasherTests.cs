@@ -37,6 +37,31 @@ public sealed class ClusterHasherTests : IDisposable
         Assert.Equal([other], (await cluster.PullAsync(0, 10)).Select(job => job.Id));
     }
 
+    [Theory]
+    [InlineData(120, "Some pieces may not be sent yet")]
+    [InlineData(1000, "but the cluster continues")]
+    public async Task An_interrupted_check_says_whether_the_cluster_has_all_pieces(int quota, string message)
+    {
+        // Without hash threads, no piece completes and makes room for another.
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { MaxClientJobs = quota });
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        await File.WriteAllLinesAsync(_file, new TestChain("sha512", pieces: 250, step: 100).Points);
+        using var interrupt = new CancellationTokenSource();
+
+        Task<string> errors =
+            InterruptedRun.OfAsync($"verify {_file} --step 100 --cluster --node {cluster.Api(0, "/")}", interrupt.Token);
+        await Wait.UntilAsync(async () => await ReadBatchAsync(cluster) is not null, () => "the first pieces are sent");
+        if (quota > 250)
+        {
+            await cluster.UntilReadWaitsAsync();
+        }
+
+        await interrupt.CancelAsync();
+
+        Assert.Contains(message, await errors);
+    }
+
     [Fact]
     public async Task The_first_wrong_piece_is_named_and_the_rest_is_cancelled()
     {

@@ -23,6 +23,9 @@ public sealed class ClusterLockTests : IDisposable
     /// <summary>Gets each new job with its index, and may change it.</summary>
     private Action<int, FakeJob> _onJob = (_, _) => { };
 
+    /// <summary>Gets the index of each job that is asked for its result.</summary>
+    private Action<int> _onResult = _ => { };
+
     public ClusterLockTests()
     {
         File.WriteAllText($"{_directory}/key", "the secret");
@@ -54,6 +57,26 @@ public sealed class ClusterLockTests : IDisposable
         Assert.Contains("can open the lock at once", run.Errors);
         Assert.Contains("Opening it takes 1 s at 20 million iterations per second", run.Errors);
         Assert.Contains("3 results differed", run.Errors);
+    }
+
+    [Theory]
+    [InlineData(0, "At least half of the work waits for this command")]
+    [InlineData(Chains, "but the cluster continues")]
+    public async Task An_interrupted_command_says_whether_the_cluster_has_all_the_work(int awaitedJob, string message)
+    {
+        using var interrupt = new CancellationTokenSource();
+        _onResult = index =>
+        {
+            if (index >= awaitedJob)
+            {
+                interrupt.Cancel();
+            }
+        };
+        await using FakeNode node = await StartAsync();
+
+        string errors = await InterruptedRun.OfAsync($"{Command} --node {node.Address}", interrupt.Token);
+
+        Assert.Contains(message, errors);
     }
 
     [Theory]
@@ -253,6 +276,11 @@ public sealed class ClusterLockTests : IDisposable
     {
         FakeJob job = _jobs.Single(each => each.Id == id);
         job.Reads++;
+        if (job.WasRead)
+        {
+            _onResult(_jobs.IndexOf(job));
+        }
+
         Digest512 result = job.IsWrong ? default : HashFunction.Sha512.Hash(Convert.FromBase64String(job.Body));
         return job switch
         {

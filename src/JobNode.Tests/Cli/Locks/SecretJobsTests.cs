@@ -84,6 +84,32 @@ public sealed class SecretJobsTests : IAsyncDisposable
         Assert.Equal(Chains + 1, await FinishAsync(second));
     }
 
+    [Theory]
+    [InlineData(0, 99, "49.5%")]
+    [InlineData(0, 50, "25.0%")]
+    [InlineData(50, 50, "50.0%")]
+    public async Task A_repeated_command_counts_each_job_that_the_cluster_has_done_once(int before, int after, string percent)
+    {
+        await StartAsync();
+        Task<CliRun> first = LockAsync("ana");
+        JobRecord[] sent = await WaitForSubmissionAsync();
+        if (before > 0)
+        {
+            await CompleteAsync(sent, before);
+            await WaitForJobsAsync(Chains + before);
+        }
+
+        await ReadAsync($"DELETE /jobs/{new JobId(sent[before].Id)}");
+        Assert.Contains("was cancelled", (await first).Errors);
+        await CompleteAsync(Array.FindAll(ListJobs(), job => job.State == JobState.Pending), after);
+
+        Task<CliRun> second = LockAsync("ana");
+        await WaitForJobsAsync(Chains + before);
+        await FinishAsync(second);
+
+        Assert.Contains($"resuming at {percent}", (await second).Errors);
+    }
+
     [Fact]
     public async Task Cancelling_the_batch_erases_its_results_too_and_ends_the_command()
     {

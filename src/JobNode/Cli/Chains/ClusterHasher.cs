@@ -71,13 +71,15 @@ internal sealed class ClusterHasher
     {
         _parsed.WriteNotice($"checking {HumanFormat.Count(_pieces.Length, "piece")} on the cluster, as the batch {_batch.Name}.");
         int finished = 0;
-        await _batch.RunAsync(ComputeInOrderAsync, cancellation);
+        bool hasSentAll = false;
+        await _batch.RunAsync(ComputeInOrderAsync, () => hasSentAll ? null : "Some pieces may not be sent yet.", cancellation);
         await _batch.CleanUpAsync(cancelsRest: finished < _pieces.Length, cancellation);
         return _check?.WrongPiece;
 
         async Task ComputeInOrderAsync()
         {
             var poller = new JobPoller(_parsed, _api, await SubmitAsync(bar, cancellation), bar, timeout: null);
+            hasSentAll = true;
             for (bool isRight = true; isRight && finished < _pieces.Length; finished++)
             {
                 Digest512 end = await WaitAsync(poller, finished, cancellation);

@@ -69,7 +69,10 @@ internal class PieceBatch(ParseResult parsed, ApiClient api, HashFunction functi
     }
 
     /// <summary>Pulls the batch's results while the caller submits jobs and waits for them.</summary>
-    public async Task RunAsync(Func<Task> work, CancellationToken cancellation)
+    /// <param name="work">Submits and waits.</param>
+    /// <param name="describeUnsent">After an interruption, says in a sentence what the cluster lacks; null if nothing.</param>
+    /// <param name="cancellation">Ends the command.</param>
+    public async Task RunAsync(Func<Task> work, Func<string?> describeUnsent, CancellationToken cancellation)
     {
         using var stopPulling = new CancellationTokenSource();
         Task pulling = PullContinuouslyAsync(stopPulling.Token);
@@ -79,8 +82,10 @@ internal class PieceBatch(ParseResult parsed, ApiClient api, HashFunction functi
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            parsed.WriteNotice(
-                $"stopped waiting, but the cluster continues. Repeat the command to resume. To give up, {HowToGiveUp}");
+            string outlook = describeUnsent() is { } unsent
+                ? $"stopped waiting. The cluster computes only the jobs that it has, and then shows the batch as done. {unsent}"
+                : "stopped waiting, but the cluster continues.";
+            parsed.WriteNotice($"{outlook} Repeat the command to resume. To give up, {HowToGiveUp}");
             throw;
         }
         finally

@@ -74,11 +74,15 @@ internal sealed class ClusterLock
     public static IEnumerable<string> QuarantinesOf(ClusterStatus status) => status.Nodes
         .Where(node => node.Quarantine is not null).Select(node => node.Id).Append(status.LastQuarantineAt).OfType<string>();
 
+    /// <summary>Returns the fraction of the work that is done, including what the cluster did while no command ran.</summary>
+    public async Task<double> ReadProgressAsync(CancellationToken cancellation) => ProgressOf(await ReadBatchAsync(cancellation));
+
     /// <param name="status">The cluster as the command has found it.</param>
+    /// <param name="progress">From <see cref="ReadProgressAsync"/>.</param>
     /// <param name="cancellation">Ends the command.</param>
-    public async Task RunAsync(ClusterStatus status, CancellationToken cancellation)
+    public async Task RunAsync(ClusterStatus status, double progress, CancellationToken cancellation)
     {
-        Announce(status);
+        Announce(status, progress);
         try
         {
             await _parsed.WithProgressAsync("Sending the chains", 1, ComputeAsync, showEta: false);
@@ -99,19 +103,38 @@ internal sealed class ClusterLock
 
         async Task<bool> ComputeAsync(ProgressTask bar)
         {
-            await _batch.RunAsync(() => ConfirmAllAsync(bar, cancellation), cancellation);
+            await _batch.RunAsync(() => ConfirmAllAsync(bar, cancellation), DescribeUnsent, cancellation);
             return true;
         }
     }
 
-    private void Announce(ClusterStatus status)
+    private double ProgressOf(BatchView? batch)
+    {
+        // The batch also counts jobs that the state has counted, and results that have expired. The jobs are of equal length.
+        double unrecorded = batch is null ? 0 : Math.Round(batch.Progress * batch.Total, 6) - batch.Expired - _state.PastJobs;
+        return (_state.TotalJobs - _state.JobsLeft + Math.Clamp(unrecorded, 0, _state.JobsLeft)) / _state.TotalJobs;
+    }
+
+    /// <returns>Null if the cluster has every job that is still needed.</returns>
+    private string? DescribeUnsent()
+    {
+        if (_outstanding == _state.JobsLeft)
+        {
+            return null;
+        }
+
+        string share = _state.JobsLeft == _state.TotalJobs ? "At least half" : "Part";
+        return $"{share} of the work waits for this command, which sends a chain's second copy only after the first has ended.";
+    }
+
+    private void Announce(ClusterStatus status, double progress)
     {
         string risk = _state.Key is null
             ? "whoever can read this lock's jobs, or a journal or backup of the cluster, can open the lock at once, because an "
                 + "older version has begun it. Use a cluster of your own, and remove it afterwards"
             : "the jobs are secret, but whoever controls a node, its disk or the connection to it can open the lock";
         _parsed.WriteNotice($"{risk}: see {Manual.Link("docs/locks.md#on-a-cluster")}.");
-        double seconds = _state.JobsLeft * (double)_state.Iterations / status.IterationsPerSecond;
+        double seconds = (1 - progress) * _state.TotalJobs * _state.Iterations / status.IterationsPerSecond;
         string time = double.IsFinite(seconds)
             ? $"That takes {HumanFormat.Estimate(seconds)} at the cluster's full rate."
             : "No node is computing now.";
@@ -240,8 +263,7 @@ internal sealed class ClusterLock
         BatchView? batch = await ReadBatchAsync(cancellation);
         int left = _state.JobsLeft;
         double? seconds = batch?.EtaSeconds * (1 + ((left - _outstanding) / (double)Math.Max(1, batch?.Pending ?? 0)));
-        int total = ClusterLockState.Copies * _state.Count;
-        bar.Show($"{total - left} of {total} jobs completed", _state.Progress, seconds);
+        bar.Show($"{_state.TotalJobs - left} of {_state.TotalJobs} jobs completed", ProgressOf(batch), seconds);
     }
 
     private async Task CheckQuarantinesAsync(CancellationToken cancellation)

@@ -270,10 +270,12 @@ internal static class LockVerb
         }
 
         state.ClusterId = clusterId;
-        BeginSaving(parsed, progressFile, $"{state}", state.Progress);
+        var clusterLock = new ClusterLock(parsed, api, state, progressFile);
+        double fractionDone = await clusterLock.ReadProgressAsync(cancellation);
+        BeginSaving(parsed, progressFile, $"{state}", fractionDone);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         parsed.WriteNotice($"a cluster speeds up only a lock's creation. Opening it takes {DescribeOpening(duration, hasher)}.");
-        await new ClusterLock(parsed, api, state, progressFile).RunAsync(status, cancellation);
+        await clusterLock.RunAsync(status, fractionDone, cancellation);
         return TimeLock.Create(secret, state.Starts, state.Ends, state.Iterations);
     }
 

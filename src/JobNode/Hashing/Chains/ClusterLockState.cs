@@ -60,8 +60,11 @@ internal sealed class ClusterLockState
     /// <summary>How many more results are needed, if all are right.</summary>
     public int JobsLeft => _chains.Sum(chain => Copies - chain.Agreed);
 
-    /// <summary>The fraction of the work that is done, from 0 to 1.</summary>
-    public double Progress => 1 - (JobsLeft / (double)(Copies * Count));
+    /// <summary>How many results the whole lock needs, if all are right.</summary>
+    public int TotalJobs => Copies * Count;
+
+    /// <summary>How many jobs have been recorded or given up.</summary>
+    public int PastJobs => _chains.Sum(chain => chain.Attempt);
 
     private int Epoch => _quarantines.Count;
 
