@@ -20,7 +20,7 @@ public sealed class ForegroundTests
 
     [Theory]
     [InlineData("burnin --for 1h")]
-    [InlineData("lock --for 30d file")]
+    [InlineData("lock --for 30d file --progress-file progress")]
     [InlineData("verify file --iterations 1e15 --result $(printf %0128d 0) --progress-file progress")]
     public async Task Local_commands_hash_at_normal_priority_until_they_are_interrupted(string command)
     {

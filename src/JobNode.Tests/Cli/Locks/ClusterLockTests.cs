@@ -140,8 +140,8 @@ public sealed class ClusterLockTests : IDisposable
         CliRun failed = await node.RunAsync(Command);
         Assert.Equal((1, ""), (failed.Code, failed.Output));
         Assert.Contains("was cancelled. Repeat the command", failed.Errors);
-        Assert.Contains("different --for", (await node.RunAsync(Command.Replace("1s", "2s"))).Errors);
-        Assert.Contains("different --for", (await node.RunAsync(Command.Replace("--cluster", ""))).Errors);
+        Assert.Contains("with --for 1s --cluster.", (await node.RunAsync(Command.Replace("1s", "2s"))).Errors);
+        Assert.Contains("with --for 1s --cluster.", (await node.RunAsync(Command.Replace("--cluster", ""))).Errors);
 
         node.Status = node.Status with { ClusterId = "shared" };
         Assert.Contains("was begun on another cluster", (await node.RunAsync(Command)).Errors);

@@ -66,6 +66,28 @@ public sealed class LockSafetyTests : IDisposable
         Assert.Equal(copies == 1 && flag == "", run.Errors.Contains("begun with one computation"));
     }
 
+    [Theory]
+    [InlineData(2_592_000, 112, 2, "--for 31d", "--for 30d")]
+    [InlineData(31_536_000, 128, 1, "--for 1d", "--for 1y --once")]
+    [InlineData(3_153_600_000, 104, 2, "--for 1d", "--for 100y")]
+    [InlineData(5400, 100, 2, "--for 1.5h --once", "--for 90min")]
+    [InlineData(3600, 100, 2, "--for 1h --cluster", "--for 1h")]
+    [InlineData(1.5, 112, 2, "--for 1s", "--for 1500ms")]
+    [InlineData(1.0005, 100, 2, "--for 1s", "--for 1000.4975ms")]
+    public async Task Other_flags_are_refused_with_those_that_resume_the_lock(
+        double seconds, int chains, int copies, string given, string original)
+    {
+        var state = new LockBuilder(new Digest512[chains], (ulong)Math.Ceiling(seconds * Iterations / chains), copies);
+        Array.Fill(state.Pieces, state.Pieces[0] with { Done = state.Iterations });
+        await File.WriteAllTextAsync(Progress, $"{state}");
+
+        CliRun refused = await CliRun.OfAsync(Command.Replace("--for 1s", given));
+
+        Assert.Contains($"repeat the command with {original}, and without ", refused.Errors);
+        Assert.DoesNotContain("corrupt", refused.Errors);
+        Assert.Equal((1, 0), (refused.Code, (await CliRun.OfAsync(Command.Replace("--for 1s", original))).Code));
+    }
+
     [Fact]
     public async Task The_variable_for_once_applies_only_to_a_new_lock()
     {

@@ -112,6 +112,26 @@ public sealed class LockVerbTests : IDisposable
     }
 
     [Fact]
+    public async Task A_long_lock_is_refused_if_it_would_save_no_progress()
+    {
+        await File.WriteAllTextAsync($"{_directory}/key.txt", Secret);
+
+        CliRun run = await CliRun.OfAsync($"lock {_directory}/key.txt --for 1y");
+
+        Assert.Equal((2, ""), (run.Code, run.Output));
+        Assert.Contains("needs -o FILE or --progress-file FILE", run.Errors);
+    }
+
+    [Fact]
+    public async Task A_lock_needs_a_duration()
+    {
+        CliRun run = await CliRun.OfAsync($"lock {_directory}/key.txt");
+
+        Assert.Equal(2, run.Code);
+        Assert.Contains("--for is missing.", run.Errors);
+    }
+
+    [Fact]
     public async Task Unlock_prints_only_the_secret()
     {
         File.Copy(Vectors.PathOf("locks/good.json"), Locked);

@@ -140,9 +140,11 @@ public sealed class SecretJobsTests : IAsyncDisposable
         Assert.DoesNotContain("--all-clients", (await RunAsync("op", "pull")).Errors);
         Assert.StartsWith("jobnode: 99 results belong to a time lock", (await RunAsync("op", "pull --all-clients --all")).Errors);
         Assert.Contains("\"secret\":true", (await RunAsync("op", "batches --json")).Output);
+        CliRun local = await RunAsync(client: null, $"lock {_directory}/key --for 2s --progress-file {Progress}");
+        Assert.Matches("with --for 1s --cluster. To start over, .* --abandon", local.Errors);
         await File.WriteAllTextAsync($"{_directory}/key", "another secret");
         Assert.Contains("with --abandon", (await LockAsync(client: null)).Errors);
-        CliRun abandoned = await LockAsync(client: null, " --abandon");
+        CliRun abandoned = await RunAsync(client: null, $"lock --cluster --progress-file {Progress} --abandon");
 
         Assert.True(abandoned.Code == 0, abandoned.Errors);
         Assert.Empty(ListJobs());

@@ -53,6 +53,28 @@ internal sealed class LockProgress
         }
     }
 
+    /// <summary>Returns the error for saved progress that does not fit the command. It names the flags that do.</summary>
+    public CliException Reject()
+    {
+        const string MoveAway = "Move it away to start over.";
+        string saved = ProgressFile.Read() ?? "";
+        string resume = $"{ProgressFile.FilePath} was begun with other flags. To resume it, repeat the command with";
+        if (LockBuilder.Parse(saved) is { } local)
+        {
+            string others = local.Copies == 1 ? " --once, and without --cluster" : ", and without --once or --cluster";
+            return new($"{resume} {LockDuration.ToFlag(local.Iterations, local.Starts.Length)}{others}. {MoveAway}");
+        }
+
+        if (ClusterLockState.Parse(saved) is { } cluster)
+        {
+            // The key in the file is what erases the jobs.
+            string discard = cluster.Key is null ? MoveAway : "To start over, first run it with --cluster --abandon.";
+            return new($"{resume} {LockDuration.ToFlag(cluster.Iterations, cluster.Count)} --cluster. {discard}");
+        }
+
+        return new($"{ProgressFile.FilePath} is corrupt, or is not the progress of 'jobnode lock'. {MoveAway}");
+    }
+
     /// <summary>Deletes the progress, and only then its marker and those of earlier progress at this path.</summary>
     public void Delete()
     {

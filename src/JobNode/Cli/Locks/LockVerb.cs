@@ -27,8 +27,8 @@ internal static class LockVerb
     /// </summary>
     private const double MinClusterIterations = 4e6;
 
-    /// <summary>Suggest --output for work that takes longer than this.</summary>
-    private const double ResumeHintSeconds = 600;
+    /// <summary>Longer work is refused unless its progress is saved.</summary>
+    private const double MaxUnsavedSeconds = 600;
 
     private const string ProgressPrefix = "lock-";
     private const string ProgressAdvice = "Choose another place with --progress-file.";
@@ -46,10 +46,13 @@ internal static class LockVerb
             Description = "The secret (at most 4 KiB), such as a password or an 'age' key; - is standard input.",
             DefaultValueFactory = _ => "-",
         });
-        Option<TimeSpan?> duration = verb.Define(
-            Flags.Duration("--for", "The time to open the lock at 20 million iterations per second.", needsUnit: true)
-            .Required());
-        verb.DefineOutput("Write the lock to this new or empty file, and resume if repeated (default: standard output).");
+        Option<TimeSpan?> duration = verb.Define(Flags.Duration(
+            "--for",
+            "The time to open the lock at 20 million iterations per second, such as 1h, 30d or 1y. Required, except with "
+            + "--abandon.",
+            needsUnit: true));
+        verb.DefineOutput("Write the lock to this new or empty file, and resume if repeated. Work of over ten minutes needs "
+            + "this or --progress-file (default: standard output).");
         Option<string?> progressPath = verb.Define(Flags.Path(
             "--progress-file",
             "FILE",
@@ -66,10 +69,9 @@ internal static class LockVerb
             "--abandon", "Give up the lock that this command began with --cluster: erase its jobs, and delete its progress."));
         return verb.WithAction(async (parsed, cancellation) =>
         {
-            TimeSpan time = parsed.GetRequiredValue(duration)!.Value;
             var output = OutputFile.Of(parsed);
             ProgressFile? progressFile = ChooseProgressFile(parsed, parsed.GetValue(progressPath), output);
-            Validate(parsed, verb, time, hasProgressFile: progressFile is not null);
+            Validate(parsed, verb, hasProgressFile: progressFile is not null);
             if (parsed.GetValue(abandon))
             {
                 if (!parsed.GetValue(cluster))
@@ -82,6 +84,7 @@ internal static class LockVerb
                 return;
             }
 
+            TimeSpan time = ReadDuration(parsed, duration);
             Copies copies = ReadCopies(parsed, once, twice, cluster);
             byte[] secret = await ReadSecretAsync(parsed, parsed.GetPath(file), cancellation);
 
@@ -100,8 +103,8 @@ internal static class LockVerb
             }
 
             TimeLock created = parsed.GetValue(cluster)
-                ? await CreateOnClusterAsync(parsed, secret, time, progressFile!, cancellation)
-                : await CreateLocallyAsync(parsed, secret, time, progressFile, copies, cancellation);
+                ? await CreateOnClusterAsync(parsed, secret, time, progress!, cancellation)
+                : await CreateLocallyAsync(parsed, secret, time, progress, copies, cancellation);
             await new LockOutput(parsed, created, output, progress).DeliverAsync(cancellation);
         });
     }
@@ -133,13 +136,23 @@ internal static class LockVerb
         }
     }
 
-    private static void Validate(ParseResult parsed, Verb verb, TimeSpan duration, bool hasProgressFile)
+    private static TimeSpan ReadDuration(ParseResult parsed, Option<TimeSpan?> flag)
     {
+        if (parsed.GetValue(flag) is not { } duration)
+        {
+            throw new CliException(ExitCode.Usage, "--for is missing. Specify the time to open the lock, such as --for 1h.");
+        }
+
         if (duration < TimeSpan.FromSeconds(1))
         {
             throw new CliException(ExitCode.Usage, "--for must be at least 1s.");
         }
 
+        return duration;
+    }
+
+    private static void Validate(ParseResult parsed, Verb verb, bool hasProgressFile)
+    {
         // The verb's opt-in flag is --cluster.
         bool usesCluster = parsed.GetValue(verb.OptIn!);
         if (usesCluster && !hasProgressFile)
@@ -194,9 +207,10 @@ internal static class LockVerb
             throw output.Refuse("is the lock of another secret");
         }
 
-        if (written.Lock.Iterations != IterationsPerChain(duration, written.Lock.Chains))
+        if (written.Lock.Iterations != LockDuration.IterationsPerChain(duration, written.Lock.Chains))
         {
-            throw output.Refuse("is a lock with a different --for");
+            string original = LockDuration.ToFlag(written.Lock.Iterations, written.Lock.Chains);
+            throw output.Refuse($"is a lock with a different --for (it was made with {original})");
         }
 
         return true;
@@ -226,19 +240,20 @@ internal static class LockVerb
 
     private static string DescribeOpening(TimeSpan duration, LocalHasher hasher) =>
         $"{HumanFormat.DurationFloor(duration.TotalSeconds)} at 20 million iterations per second, about "
-        + $"{HumanFormat.Duration(TotalIterations(duration) / hasher.ChainIterationsPerSecond)} on this machine, and less on a "
-        + "faster core";
+        + $"{HumanFormat.Duration(LockDuration.TotalIterations(duration) / hasher.ChainIterationsPerSecond)} on this machine, "
+        + "and less on a faster core";
 
     private static async Task<TimeLock> CreateOnClusterAsync(
-        ParseResult parsed, byte[] secret, TimeSpan duration, ProgressFile progressFile, CancellationToken cancellation)
+        ParseResult parsed, byte[] secret, TimeSpan duration, LockProgress progress, CancellationToken cancellation)
     {
+        ProgressFile progressFile = progress.ProgressFile;
         ClusterLockState? state = null;
         if (progressFile.Read() is { } saved)
         {
             state = ClusterLockState.Parse(saved);
-            if (state is null || state.Iterations != IterationsPerChain(duration, state.Count))
+            if (state is null || state.Iterations != LockDuration.IterationsPerChain(duration, state.Count))
             {
-                throw RejectProgress(progressFile);
+                throw progress.Reject();
             }
         }
 
@@ -259,8 +274,9 @@ internal static class LockVerb
             parsed.WriteWarning(risk);
         }
 
-        int count = (int)Math.Clamp(TotalIterations(duration) / MinClusterIterations, MinChains, ClusterLockState.MaxChains);
-        state ??= new(CreateStarts(count), IterationsPerChain(duration, count), ClusterLock.QuarantinesOf(status))
+        int count = (int)Math.Clamp(
+            LockDuration.TotalIterations(duration) / MinClusterIterations, MinChains, ClusterLockState.MaxChains);
+        state ??= new(CreateStarts(count), LockDuration.IterationsPerChain(duration, count), ClusterLock.QuarantinesOf(status))
         {
             Key = SecretKey.CreateText(),
         };
@@ -283,15 +299,16 @@ internal static class LockVerb
         ParseResult parsed,
         byte[] secret,
         TimeSpan duration,
-        ProgressFile? progressFile,
+        LockProgress? progress,
         Copies copies,
         CancellationToken cancellation)
     {
+        ProgressFile? progressFile = progress?.ProgressFile;
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         LockBuilder state;
-        if (progressFile?.Read() is { } saved)
+        if (progress?.ProgressFile.Read() is { } saved)
         {
-            state = TryResume(saved, duration, copies) ?? throw RejectProgress(progressFile);
+            state = TryResume(saved, duration, copies) ?? throw progress.Reject();
         }
         else
         {
@@ -311,19 +328,19 @@ internal static class LockVerb
         }
 
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
-        bool suggestsResuming = progressFile is null && seconds > ResumeHintSeconds;
-        string hint = suggestsResuming ? " Use --output to make this resumable." : "";
-        parsed.WriteNotice(
-            $"creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
-            + $"{DescribeOpening(duration, hasher)}.{hint}");
+        string estimate = $"creating this lock takes about {HumanFormat.Duration(seconds)}.";
+        if (progressFile is null && seconds > MaxUnsavedSeconds)
+        {
+            throw new CliException(
+                ExitCode.Usage,
+                $"{estimate} Work of over ten minutes needs -o FILE or --progress-file FILE, so that it can be resumed.");
+        }
+
+        parsed.WriteNotice($"{estimate} Opening it takes {DescribeOpening(duration, hasher)}.");
         Digest512[] ends = await ComputeAsync(state, hasher, progressFile, parsed, cancellation);
         progressFile?.Save($"{state}");
         return TimeLock.Create(secret, state.Starts, ends, state.Iterations);
     }
-
-    private static CliException RejectProgress(ProgressFile file) => new(
-        $"{file.FilePath} is corrupt, or belongs to a lock with a different --for, --once, --twice or --cluster. Move it away "
-        + "to start over, or repeat the original flags to resume.");
 
     /// <summary>Returns each chain's final digest. A chain whose two results differ is recomputed until a pair agrees.</summary>
     private static async Task<Digest512[]> ComputeAsync(
@@ -374,7 +391,7 @@ internal static class LockVerb
     {
         // Round up to a multiple of the lane count so that all lanes finish together.
         int count = (MinChains + lanes - 1) / lanes * lanes;
-        return new LockBuilder(CreateStarts(count), IterationsPerChain(duration, count), copies);
+        return new LockBuilder(CreateStarts(count), LockDuration.IterationsPerChain(duration, count), copies);
     }
 
     private static Digest512[] CreateStarts(int count) =>
@@ -389,14 +406,9 @@ internal static class LockVerb
         }
 
         bool hasSameCopies = !copies.IsRequired || copies.Count == state.Copies;
-        bool hasSameDuration = state.Iterations == IterationsPerChain(duration, state.Starts.Length);
+        bool hasSameDuration = state.Iterations == LockDuration.IterationsPerChain(duration, state.Starts.Length);
         return hasSameCopies && hasSameDuration ? state : null;
     }
-
-    private static double TotalIterations(TimeSpan duration) => duration.TotalSeconds * TimeLock.ChainFunction.ReferenceRate;
-
-    private static ulong IterationsPerChain(TimeSpan duration, int chains) =>
-        (ulong)Math.Ceiling(TotalIterations(duration) / chains);
 
     private static async Task<byte[]> ReadSecretAsync(ParseResult parsed, string file, CancellationToken cancellation)
     {
