@@ -23,8 +23,11 @@ public sealed class ComputeOnlyCommandsTests
     [Fact]
     public void Of_all_kinds_only_those_of_a_workers_own_routes_are_allowed()
     {
-        RandomCommands[] sources = [new(1), new(2) { IsMostlyNacks = true }, new(3) { HasSecretAndLongJobs = true }];
-        ILookup<int, Command> byKind = Enumerable.Range(0, 5_000).Select(i => sources[i % 3].Next())
+        RandomCommands[] sources =
+        [
+            new(1), new(2) { IsMostlyNacks = true }, new(3) { HasSecretAndLongJobs = true }, new(4) { IsMostlyChains = true },
+        ];
+        ILookup<int, Command> byKind = Enumerable.Range(0, 5_000).Select(i => sources[i % sources.Length].Next())
             .Append(sources[0].NextConfigChange())
             .ToLookup(command => (int)command.KindCase);
 
@@ -77,7 +80,7 @@ public sealed class ComputeOnlyCommandsTests
             }
 
             var entry = new Entry { TimeMs = commands.NextTimeMs(), Commands = { command } };
-            CommandPreparer.Prepare(machine.Tables, entry);
+            CommandPreparer.Prepare(machine.Tables, entry, LogProtocol.Current);
             machine.Apply(entry);
             if (step % 100 == 0)
             {

@@ -32,6 +32,18 @@ public sealed class JobStateMachineTests
         RunHistory(seed, seen: [], hasSecretAndLongJobs: true);
 
     [Fact]
+    public void Histories_of_cancelled_chains_match_the_reference_model()
+    {
+        var seen = new HashSet<string>();
+        for (int seed = 0; seed < 90; seed++)
+        {
+            RunHistory(seed, seen, isMostlyChains: true);
+        }
+
+        Assert.Contains("a job is continued", seen);
+    }
+
+    [Fact]
     [SystemTest]
     public void It_matches_the_reference_model_across_snapshot_restores()
     {
@@ -266,7 +278,12 @@ public sealed class JobStateMachineTests
             new Command { Enqueue = new Job { Id = Number(9), Digest = Digest(0), Iterations = 10 } }, timeMs);
     }
 
-    private static void RunHistory(int seed, HashSet<string> seen, bool isMostlyNacks = false, bool hasSecretAndLongJobs = false)
+    private static void RunHistory(
+        int seed,
+        HashSet<string> seen,
+        bool isMostlyNacks = false,
+        bool hasSecretAndLongJobs = false,
+        bool isMostlyChains = false)
     {
         const int Commands = 120;
         var random = new Random(seed);
@@ -274,6 +291,7 @@ public sealed class JobStateMachineTests
         {
             IsMostlyRuns = seed % 2 == 0,
             IsMostlyNacks = isMostlyNacks,
+            IsMostlyChains = isMostlyChains,
             HasSecretAndLongJobs = hasSecretAndLongJobs,
         };
         int maxJobs = (seed % 3) switch { 0 => 10, 1 => 70, _ => 1_000 };
@@ -301,13 +319,14 @@ public sealed class JobStateMachineTests
             }
 
             lists.After(command, outcome, machine.Tables, where);
-            seen.Add($"{command.KindCase} {outcome.Code}");
+            seen.Add(outcome.ContinuedFrom > 0 ? "a job is continued" : $"{command.KindCase} {outcome.Code}");
             commands.LastEmptyPull = outcome.EmptyPull > 0 ? outcome.EmptyPull : commands.LastEmptyPull;
 
             UInt128 checksum = machine.Tables.Checksum;
             Assert.True(checksum == machine.Tables.RecomputeChecksum(), where);
             bool isIncremental = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.EvictCancelled
                 or Command.KindOneofCase.ExpireTombstones or Command.KindOneofCase.ExpireShort
+                or Command.KindOneofCase.ExpireSparingChains or Command.KindOneofCase.BurySparingChains
                 or Command.KindOneofCase.Bury or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
 
             // A run may count a retried file twice, and a job that is listed twice moves to the back twice.

@@ -30,6 +30,9 @@ internal sealed class RandomCommands(int seed)
     /// <summary>Whether some jobs are secret or long. A secret one mostly has a batch of its own, but may try any.</summary>
     public bool HasSecretAndLongJobs { get; init; }
 
+    /// <summary>Whether most commands send, advance, cancel and evict files with proofs, some of which become long.</summary>
+    public bool IsMostlyChains { get; init; }
+
     /// <summary>Returns a timestamp that occasionally goes backward, as it can after a leader change.</summary>
     public long NextTimeMs()
     {
@@ -48,6 +51,7 @@ internal sealed class RandomCommands(int seed)
             3 or 4 => new Command { Bury = new Bury { Max = 3 } },
             5 when !IsMostlyRuns => new Command { ExpireTombstones = new() { FinishedBeforeMs = _timeMs - 100, Max = 2 } },
             < 18 when HasSecretAndLongJobs => NextSecretOrLong(),
+            < 48 when IsMostlyChains => NextOfChain(),
             < 48 when IsMostlyNacks => NextOfConsumer(),
             < 20 => NextOfRun(),
             < 46 when IsMostlyRuns => NextOfRun(),
@@ -110,6 +114,34 @@ internal sealed class RandomCommands(int seed)
             ExpireShort = new() { Expire = new Expire { FinishedBeforeMs = AnyCutoff(), Max = (uint)_random.Next(1, 6) } },
         },
     };
+
+    private Command NextOfChain() => _random.Next(16) switch
+    {
+        < 4 => new Command { EnqueueFile = AnyChain() },
+        4 => new Command { EnqueueFiles = FileJobsOf(AnyChain(), AnyChain()) },
+        < 8 => new Command { Checkpoint = new(AnyProgress()) { Id = RecentFileId() } },
+        < 11 => new Command { Checkpoint = new(AnyProgress()) { Id = RecentFileId(), Done = 1_000_000_000 } },
+        < 14 => new Command { Cancel = RecentFileId() },
+        14 => new Command { BurySparingChains = new Bury { Max = 2 } },
+        _ => new Command { ExpireSparingChains = new() { Expire = new Expire { FinishedBeforeMs = AnyCutoff(), Max = 3 } } },
+    };
+
+    /// <summary>A file of the latest run or of none. Its key says whether it may become long.</summary>
+    private Job AnyChain()
+    {
+        Sender sender = SenderOf(Math.Max(1, _lastRun)).Sender;
+        int file = _random.Next(4);
+        return new Job(AnyFileOf(sender, count: 1))
+        {
+            Key = Number(20 + file),
+            Iterations = file < 2 ? 1_000_000_001UL : 12,
+            HasProof = true,
+            Continues = _random.Next(4) > 0,
+            Run = _random.Next(2) == 0 ? sender.Run : ByteString.Empty,
+        };
+    }
+
+    private ByteString RecentFileId() => Number(1 + (Math.Max(0, _lastFileId - _random.Next(1, 5)) % _ids));
 
     private Command NextOfConsumer() => _random.Next(20) switch
     {

@@ -93,8 +93,11 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.UseFairLimits => UseFairLimits(),
             Command.KindOneofCase.Expire => Expire(command.Expire),
             Command.KindOneofCase.ExpireShort => Expire(command.ExpireShort.Expire, sparesLongJobs: true),
+            Command.KindOneofCase.ExpireSparingChains =>
+                Expire(command.ExpireSparingChains.Expire, sparesLongJobs: true, sparesChains: true),
             Command.KindOneofCase.EvictCancelled => EvictCancelled((int)command.EvictCancelled),
-            Command.KindOneofCase.Bury => Bury((int)command.Bury.Max),
+            Command.KindOneofCase.Bury => Bury((int)command.Bury.Max, sparesChains: false),
+            Command.KindOneofCase.BurySparingChains => Bury((int)command.BurySparingChains.Max, sparesChains: true),
             Command.KindOneofCase.Quarantine => new Outcome { Code = Quarantine(command.Quarantine) },
             Command.KindOneofCase.Release => new Outcome
             {
@@ -295,11 +298,24 @@ internal sealed class ReferenceModel(int maxJobs)
 
         if (first is not null)
         {
+            Job cancelled = _jobs[first.Id];
+            bool continues = command is { Continues: true, Result.IsEmpty: true } && cancelled is { HasProof: true, Done: > 1 };
+            if (continues && run is { HasSender: false })
+            {
+                return new Outcome { Code = Code.RunEnded };
+            }
+
             ReferenceRuns.OnTakenOver(holder, run);
-            Evict(_cancelled, _jobs[first.Id], isReplaced: true);
+            Evict(_cancelled, cancelled, isReplaced: true);
+            if (continues)
+            {
+                Add(command, hasProof, owner, run);
+                (_jobs[command.Id].Digest, _jobs[command.Id].Done) = (cancelled.Digest, cancelled.Done);
+                return new Outcome { ContinuedFrom = cancelled.Done };
+            }
         }
 
-        for (int load = Load; !Fits(command, owner, WeightOf(new Job { HasProof = hasProof }), load);)
+        for (int load = Load; !Fits(command, owner, WeightOf(new Job(command) { HasProof = hasProof }), load);)
         {
             if (_cancelled.Count == 0)
             {
@@ -338,6 +354,7 @@ internal sealed class ReferenceModel(int maxJobs)
             BatchKey = ByteString.Empty,
             ClientJobsMax = 0,
             SourceKey = 0,
+            Continues = false,
             Run = ByteString.Empty,
             Result = ByteString.Empty,
             ComputedBy = "",
@@ -496,7 +513,7 @@ internal sealed class ReferenceModel(int maxJobs)
         Name = _names[job.Id],
     };
 
-    private static int WeightOf(Job job) => job.HasProof ? 5 : 1;
+    private static int WeightOf(Job job) => job.HasProof ? 1 + (int)Math.Max(4, job.Iterations / 5_000_000) : 1;
 
     private Outcome Pull(Pull pull)
     {
@@ -695,9 +712,12 @@ internal sealed class ReferenceModel(int maxJobs)
         return new Outcome();
     }
 
-    private Outcome Bury(int max)
+    private IEnumerable<Job> ListCancelled(bool sparesChains) =>
+        _cancelled.Where(job => !sparesChains || !job.HasProof || job.Done < 1_000_000_000);
+
+    private Outcome Bury(int max, bool sparesChains)
     {
-        foreach (Job job in _cancelled.Take(max).ToList())
+        foreach (Job job in ListCancelled(sparesChains).Take(max).ToList())
         {
             bool isLastOfPart = Runs.EntryOf(job.Id) is { } entry && !Runs.Entries.Any(other =>
                 other != entry && (other.Batch, other.Owner, other.Job.State) == (entry.Batch, entry.Owner, JobState.Cancelled));
@@ -721,7 +741,7 @@ internal sealed class ReferenceModel(int maxJobs)
         Evict(queue, job);
     }
 
-    private Outcome Expire(Expire expire, bool sparesLongJobs = false)
+    private Outcome Expire(Expire expire, bool sparesLongJobs = false, bool sparesChains = false)
     {
         bool MayExpire(Job job) => !sparesLongJobs || job.Iterations < 1_000_000_000;
         for (uint left = expire.Max; left > 0; left--)
@@ -739,9 +759,9 @@ internal sealed class ReferenceModel(int maxJobs)
                     Evict(_pulls[first].Jobs, _pulls[first].Jobs.First(MayExpire));
                 }
             }
-            else if (_cancelled.Count > 0 && _cancelled[0].FinishedMs < expire.FinishedBeforeMs)
+            else if (ListCancelled(sparesChains).FirstOrDefault() is { } oldest && oldest.FinishedMs < expire.FinishedBeforeMs)
             {
-                EvictFirst(_cancelled);
+                Evict(_cancelled, oldest);
             }
             else if (_tombstones.Count > 0 && _tombstones[0].CancelledMs < expire.FinishedBeforeMs)
             {

@@ -24,7 +24,12 @@ public sealed class ReplicaTests
         var kinds = new HashSet<Command.KindOneofCase> { Command.KindOneofCase.None };
         for (int seed = 0; seed < 40; seed++)
         {
-            var commands = new RandomCommands(seed) { IsMostlyNacks = seed % 4 == 1, HasSecretAndLongJobs = seed % 4 == 2 };
+            var commands = new RandomCommands(seed)
+            {
+                IsMostlyNacks = seed % 4 == 1,
+                HasSecretAndLongJobs = seed % 4 == 2,
+                IsMostlyChains = seed % 8 == 3,
+            };
             int maxJobs = seed % 3 == 0 ? 30 : 1_000;
             (JobStateMachine replayed, JobStateMachine resumed) = (new(maxJobs), new(maxJobs));
             for (int step = 1; step <= 240; step++)

@@ -53,7 +53,9 @@ public sealed partial class RuleTests
 
     [Fact]
     public void Nodes_get_only_commands_that_they_understand() =>
-        Assert.Equal((17U, 18U, 18U), (LogProtocol.Oldest, LogProtocol.SecretJobs, LogProtocol.LongResults));
+        Assert.Equal(
+            (17U, 18U, 18U, 19U),
+            (LogProtocol.Oldest, LogProtocol.SecretJobs, LogProtocol.LongResults, LogProtocol.CancelledChains));
 
     /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)

@@ -26,6 +26,8 @@ public sealed class RetentionSweeperTests
 
     public RetentionSweeperTests() => _leader = new SimulatedVoter(_real, _log);
 
+    private uint RequiredProtocol => _log.SelectMany(entry => entry.Commands).Max(LogProtocol.RequiredBy);
+
     [Fact]
     public void A_pulled_job_expires_when_its_retention_ends_and_no_sooner()
     {
@@ -96,6 +98,47 @@ public sealed class RetentionSweeperTests
         }
 
         Assert.Equal([2, 3, 1], order);
+    }
+
+    [Fact]
+    public void A_long_cancelled_chain_stays_and_needs_the_new_command_only_once_something_behind_it_is_due()
+    {
+        Propose([.. CancelChain(1, done: 999_999_999), Enqueue(2), Pull(2)]);
+        _real.Advance(Second);
+        Propose(CancelChain(3));
+        _real.Advance(2 * Day);
+        Propose([Enqueue(4), Pull(4), .. CancelChain(5, done: 2), EnqueueLong(6), Pull(6)]);
+        Assert.Equal([3, 4, 5, 6], Expire(_leader));
+        Assert.Equal(0U, RequiredProtocol);
+        Assert.Null(RetentionSweeper.FindExpiryMs(
+            _leader.Tables, QueueFixture.ListAll(_leader.Tables).Single(job => job.Id == 3), new() { DataDirectory = "" }));
+
+        _real.Advance(2 * Day);
+        Assert.Equal([3, 4, 5, 6], Expire(_leader, protocol: LogProtocol.CancelledChains - 1));
+        Assert.Equal(0U, RequiredProtocol);
+        Assert.Equal([3, 6], Expire(_leader));
+        Assert.Equal(LogProtocol.CancelledChains, RequiredProtocol);
+        Assert.Empty(Expire(_leader, isRetentionSet: true));
+    }
+
+    [Fact]
+    public void A_queue_evicts_long_cancelled_chains_last_and_only_for_a_job_that_needs_the_room()
+    {
+        Propose([.. CancelChain(1), .. CancelChain(2, done: 2)]);
+        _real.Advance(TimeSpan.FromHours(1));
+        Propose([.. CancelChain(3, done: 2), .. CancelChain(4), .. CancelChain(5, done: 2)]);
+        var eviction = new EarlyEviction(_leader.Clock);
+
+        Propose(eviction.FindOld(_leader.Tables, bytes: 1 << 20, LogProtocol.Current)!);
+        Assert.Equal([1, 3, 4, 5], ListIds(_leader));
+        Assert.Null(eviction.FindOld(_leader.Tables, bytes: 1, LogProtocol.Current));
+
+        Propose(eviction.FindAny(_leader.Tables, bytes: 1 << 20, LogProtocol.Current)!);
+        Assert.Equal([1, 4], ListIds(_leader));
+        Assert.Null(eviction.FindCancelled(_leader.Tables, bytes: 1, LogProtocol.Current));
+
+        Propose(eviction.FindAny(_leader.Tables, bytes: 1, LogProtocol.Current)!);
+        Assert.Equal([4], ListIds(_leader));
     }
 
     [Theory]
@@ -194,6 +237,13 @@ public sealed class RetentionSweeperTests
 
     private static Command EnqueueLong(int id) =>
         new() { EnqueueWithHash = new Job(Enqueue(id, iterations: 1_000_000_000).Enqueue) { Result = Digest(1) } };
+
+    private static Command[] CancelChain(int id, ulong done = 1_000_000_000) =>
+    [
+        new() { EnqueueWithProof = Enqueue(id, iterations: 2_000_000_000).Enqueue },
+        new() { Checkpoint = new ChainState { Id = Number(id), Digest = Digest(1), Done = done } },
+        new() { Cancel = Number(id) },
+    ];
 
     private static Command Pull(int key, uint top = 1) => new() { Pull = new Pull { Key = Number(key), Top = top } };
 

@@ -64,7 +64,7 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
     /// <summary>
     /// Adds a job. A known ID or idempotency key yields Duplicate with the original job's ID, or KeyReused if the key matches but
     /// the body, iterations, priority, proof or function do not. A job with a source is a file, and replaces its earlier job if
-    /// that was cancelled.
+    /// that was cancelled. With <see cref="Job.Continues"/>, it takes over that job's proof and progress.
     /// </summary>
     private Outcome Apply(Job command, in JobRow row, string name, bool hasProof, HashKind function, ulong source)
     {
@@ -215,10 +215,14 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
             return refusal;
         }
 
+        if (replaced >= 0 && command.Continues && tables.Jobs[replaced].HasProvenProgress && !row.HasResult)
+        {
+            return Continue(command, row, job, key, label, replaced);
+        }
+
         if (replaced >= 0)
         {
-            Runs.OnTakenOver(tables.Labels.RunOf(tables.Jobs[replaced].Id), label.Run);
-            tables.Jobs.Evict(replaced, isReplaced: true);
+            EvictReplaced(replaced, label);
         }
 
         if (!tables.Capacity.TryMakeRoom(command, job.Weight, maxJobs))
@@ -232,7 +236,33 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
             return new Outcome { Code = Code.RunEnded };
         }
 
-        return Add(command, row, job, key, label, tables.Pauses.LevelFor(owner, label.BatchKey));
+        return Add(command, row, job, key, label, tables.Pauses.LevelFor(owner, label.BatchKey), proof: null);
+    }
+
+    /// <summary>
+    /// Adds a job in the place of a cancelled one, with its progress. Nothing may refuse the job once that one is evicted. It
+    /// needs no room, since the two weigh the same.
+    /// </summary>
+    private Outcome Continue(Job command, in JobRow row, in JobRecord job, KeyRecord key, in NewLabel label, int replaced)
+    {
+        // The eviction might remove such a run.
+        if (label.Run.Exists && !Runs[label.Run].HasSender)
+        {
+            return new Outcome { Code = Code.RunEnded };
+        }
+
+        JobRecord cancelled = tables.Jobs[replaced];
+        List<ProofPoint> proof = tables.Jobs.Proofs.Read(cancelled);
+        EvictReplaced(replaced, label);
+        PauseLevel pause = tables.Pauses.LevelFor(tables.Clients.Identify(command), label.BatchKey);
+        JobRecord continued = job with { Digest = cancelled.Digest, Done = cancelled.Done };
+        return new Outcome(Add(command, row, continued, key, label, pause, proof)) { ContinuedFrom = cancelled.Done };
+    }
+
+    private void EvictReplaced(int slot, in NewLabel label)
+    {
+        Runs.OnTakenOver(tables.Labels.RunOf(tables.Jobs[slot].Id), label.Run);
+        tables.Jobs.Evict(slot, isReplaced: true);
     }
 
     private Outcome? FindRefusal(Job command, UInt128 batch)
@@ -262,7 +292,8 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
     /// A single iteration is complete, since the body has already been hashed. So is a job that comes with its result, unless it
     /// must be paused or the node that computed it is quarantined.
     /// </summary>
-    private Outcome Add(Job command, in JobRow row, JobRecord job, KeyRecord key, in NewLabel label, PauseLevel pause)
+    private Outcome Add(
+        Job command, in JobRow row, JobRecord job, KeyRecord key, in NewLabel label, PauseLevel pause, List<ProofPoint>? proof)
     {
         bool hasResult = row.HasResult && pause == PauseLevel.None && !tables.Quarantines.Contains(command.ComputedBy);
         if (hasResult || job.Iterations == 1)
@@ -280,7 +311,7 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
             ClientNumber = (ushort)tables.Clients.Register(command),
             Digest = hasResult ? row.Result : job.Digest,
         };
-        tables.Jobs.Add(job, key, label);
+        tables.Jobs.Add(job, key, label, proof);
         if (label.Run.Exists)
         {
             Runs.OnSent(label.Run, job, key.Key);

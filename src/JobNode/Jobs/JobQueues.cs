@@ -7,7 +7,8 @@ namespace JobNode.Jobs;
 
 /// <summary>
 /// The order of the jobs: each is in exactly one queue, that of its state. The counts and subqueues of its client and batch
-/// follow every move. Paused jobs, and leased or secret results, keep their positions, but are tagged so that scans skip them.
+/// follow every move. Paused jobs, leased or secret results, and long cancelled chains keep their positions, but are tagged so
+/// that scans can skip them.
 /// </summary>
 internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchStore batches, Labels labels)
 {
@@ -44,11 +45,7 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
             clients[job.ClientNumber].Results.Append(slot, job.State, BatchOfResult(job));
         }
 
-        if (job.IsPaused)
-        {
-            MarkPaused(job, sequence);
-        }
-
+        MarkIfHidden(job, sequence);
         return sequence;
     }
 
@@ -86,9 +83,9 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
     {
         UpdateCounts(job, 1);
         bool isRestored = QueueOf(job).Restore(job.Sequence, slot);
-        if (isRestored && job.IsPaused)
+        if (isRestored)
         {
-            MarkPaused(job, job.Sequence);
+            MarkIfHidden(job, job.Sequence);
         }
 
         return isRestored;
@@ -108,8 +105,11 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
     }
 
     /// <summary>Finds the first job in this state, provided that it finished before a time.</summary>
-    public bool TryFindExpired(JobState state, long beforeMs, out int slot) =>
-        QueueOf(state).TryNext(0, out _, out slot) && jobs[slot].FinishedMs < beforeMs;
+    public bool TryFindExpired(JobState state, long beforeMs, out int slot, bool skipHidden = false) =>
+        QueueOf(state).TryNext(0, out _, out slot, skipHidden: skipHidden) && jobs[slot].FinishedMs < beforeMs;
+
+    /// <summary>Finds the first long chain among the cancelled jobs, from a sequence number on.</summary>
+    public bool TryFindLongChain(ulong first, out int slot) => Cancelled.TryNext(first, out _, out slot, SequenceQueue.Hidden);
 
     /// <summary>Lazily enumerates the slots of unleased results. The caller may claim each before it takes the next.</summary>
     public IEnumerable<int> FindResults(ResultFilter filter, bool isNewestFirst)
@@ -203,6 +203,14 @@ internal sealed class JobQueues(Table<JobRecord> jobs, Clients clients, BatchSto
         Batch batch = batches.Find(filter.Batch)!;
         bool ownsAllResults = own.Count == batch.Totals[JobState.Completed];
         return ownsAllResults ? (batch.Jobs, JobState.Completed) : (own, JobState.None);
+    }
+
+    private void MarkIfHidden(in JobRecord job, ulong sequence)
+    {
+        if (job.IsPaused || job.IsLongCancelledChain)
+        {
+            QueueOf(job).SetState(sequence, SequenceQueue.Hidden);
+        }
     }
 
     private void MarkPaused(in JobRecord job, ulong sequence) =>

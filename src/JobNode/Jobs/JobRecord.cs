@@ -81,6 +81,12 @@ internal readonly record struct JobRecord : ITableItem
     /// <summary>Whether its result is so costly that, once pulled, it is kept by default, and evicted last.</summary>
     public bool IsLong => Iterations >= MinLongIterations;
 
+    /// <summary>Whether it is a cancelled job whose proof is so costly that it is kept like a long result.</summary>
+    public bool IsLongCancelledChain => State == JobState.Cancelled && HasProof && Done >= MinLongIterations;
+
+    /// <summary>Whether it has a proof with a checkpoint, which a job that replaces it may take over.</summary>
+    public bool HasProvenProgress => HasProof && Done > 1;
+
     public int Priority
     {
         get => PriorityByte & (OperatorBit - 1);

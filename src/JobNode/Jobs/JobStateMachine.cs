@@ -13,12 +13,12 @@ namespace JobNode.Jobs;
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The newest protocol whose commands and job fields these rules know.</summary>
-    public const uint Protocol = 18;
+    public const uint Protocol = 19;
 
     private const int CommandsPerPrefetch = 128;
 
     /// <summary>The version that introduced <see cref="Protocol"/>.</summary>
-    public static readonly Version ProtocolVersion = new(0, 35);
+    public static readonly Version ProtocolVersion = new(0, 36);
 
     private static readonly Outcome _success = new();
 
@@ -120,9 +120,11 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(command.Pause)),
             Command.KindOneofCase.Resume => Result(Tables.Pauses.Remove(command.Resume)),
             Command.KindOneofCase.Expire => Tables.Expire(command.Expire),
-            Command.KindOneofCase.ExpireShort => Tables.ExpireShort(command.ExpireShort),
+            Command.KindOneofCase.ExpireShort => Tables.ExpireShort(command.ExpireShort, sparesChains: false),
+            Command.KindOneofCase.ExpireSparingChains => Tables.ExpireShort(command.ExpireSparingChains, sparesChains: true),
             Command.KindOneofCase.EvictCancelled => Tables.EvictCancelled(command.EvictCancelled),
-            Command.KindOneofCase.Bury => Tables.Bury(command.Bury),
+            Command.KindOneofCase.Bury => Tables.Bury(command.Bury, sparesChains: false),
+            Command.KindOneofCase.BurySparingChains => Tables.Bury(command.BurySparingChains, sparesChains: true),
             Command.KindOneofCase.ExpireTombstones => Tables.ExpireTombstones(command.ExpireTombstones),
             Command.KindOneofCase.ChangeRules => Result(Tables.Config.Apply(command.ChangeRules, Tables.LastTimeMs)),
             Command.KindOneofCase.Quarantine => OnQuarantine(Tables.Quarantines.Add(command.Quarantine, Tables.LastTimeMs)),

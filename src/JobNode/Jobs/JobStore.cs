@@ -67,7 +67,11 @@ internal sealed class JobStore(
             .ToLookup(job => labels.BatchOf(job.Id.Value), job => ((int)Find(job.Id)!.Value.ClientNumber, job.Iterations));
 
     /// <summary>Adds a new job, which is pending or already completed.</summary>
-    public void Add(JobRecord job, KeyRecord key, NewLabel label)
+    /// <param name="job">The job.</param>
+    /// <param name="key">Its idempotency key, which may be zero.</param>
+    /// <param name="label">Its name, batch and run.</param>
+    /// <param name="proof">The points up to its progress, if it continues another job.</param>
+    public void Add(JobRecord job, KeyRecord key, NewLabel label, List<ProofPoint>? proof = null)
     {
         int keySlot = 0;
         if (key.Key != UInt128.Zero)
@@ -78,7 +82,11 @@ internal sealed class JobStore(
         job = job with { KeySlot = keySlot, Sequence = queues.QueueOf(job).Next };
         int slot = records.Add(job);
         Index(slot, job);
-        if (job.HasProof)
+        if (proof is not null)
+        {
+            Proofs.Inherit(job.Id, proof);
+        }
+        else if (job.HasProof)
         {
             Proofs.Add(job, previous: 0);
         }

@@ -86,6 +86,10 @@ internal sealed class JobTables
     public long? OldestCancellationMs =>
         Queues.TryFindExpired(JobState.Cancelled, long.MaxValue, out int job) ? Jobs[job].FinishedMs : null;
 
+    /// <summary>Like <see cref="OldestCancellationMs"/>, but leaves out the long chains.</summary>
+    public long? OldestShortCancellationMs =>
+        Queues.TryFindExpired(JobState.Cancelled, long.MaxValue, out int job, skipHidden: true) ? Jobs[job].FinishedMs : null;
+
     /// <summary>The time since the oldest pull or cancellation that is still retained; 0 if there is none.</summary>
     public long HistoryMs => LastTimeMs - Math.Min(OldestPullMs ?? LastTimeMs, OldestCancellationMs ?? LastTimeMs);
 
@@ -162,16 +166,17 @@ internal sealed class JobTables
     public Outcome Expire(Expire command)
     {
         Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "an expiry is within its limit");
-        return ExpireOthersThanPulled(command, Deliveries.ExpirePulled(command.FinishedBeforeMs, (int)command.Max));
+        int budget = Deliveries.ExpirePulled(command.FinishedBeforeMs, (int)command.Max);
+        return ExpireOthersThanPulled(command, budget, sparesChains: false);
     }
 
-    /// <summary>Like <see cref="Expire"/>, but spares the pulled jobs that are long.</summary>
-    public Outcome ExpireShort(ExpireShort command)
+    /// <summary>Like <see cref="Expire"/>, but spares the pulled jobs that are long, and long chains if asked to.</summary>
+    public Outcome ExpireShort(ExpireShort command, bool sparesChains)
     {
         Expire expire = command.Expire;
         Invariant.That(expire.Max is >= 1 and <= Limits.MaxJobsPerCommand, "an expiry is within its limit");
         int budget = Deliveries.ExpireShort(command.FirstPull, expire.FinishedBeforeMs, (int)expire.Max);
-        return ExpireOthersThanPulled(expire, budget);
+        return ExpireOthersThanPulled(expire, budget, sparesChains);
     }
 
     /// <summary>Like <see cref="Expire"/>, but spares all jobs.</summary>
@@ -195,13 +200,14 @@ internal sealed class JobTables
     }
 
     /// <summary>Like <see cref="EvictCancelled"/>, but a retry still finds the jobs' keys, and their batches stay.</summary>
-    public Outcome Bury(Bury command)
+    public Outcome Bury(Bury command, bool sparesChains)
     {
         Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "a burial is within its limit");
         ulong cursor = command.First;
-        for (uint left = command.Max; left > 0 && Queues.Cancelled.TryNext(cursor, out cursor, out int slot); left--)
+        uint left = command.Max;
+        while (left > 0 && Queues.Cancelled.TryStep(isBackward: false, ref cursor, out int slot, JobState.None, sparesChains))
         {
-            cursor++;
+            left--;
             if (MayBury(slot))
             {
                 Jobs.Bury(slot, Jobs[slot].FinishedMs);
@@ -236,9 +242,9 @@ internal sealed class JobTables
         return new Outcome();
     }
 
-    private Outcome ExpireOthersThanPulled(Expire command, int budget)
+    private Outcome ExpireOthersThanPulled(Expire command, int budget, bool sparesChains)
     {
-        while (budget > 0 && Queues.TryFindExpired(JobState.Cancelled, command.FinishedBeforeMs, out int slot))
+        while (budget > 0 && Queues.TryFindExpired(JobState.Cancelled, command.FinishedBeforeMs, out int slot, sparesChains))
         {
             Jobs.Evict(slot);
             budget--;

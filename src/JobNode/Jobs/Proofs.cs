@@ -59,6 +59,15 @@ internal sealed class Proofs
         }
     }
 
+    /// <summary>Gives a new job the points of the one that it continues.</summary>
+    public void Inherit(UInt128 job, List<ProofPoint> points)
+    {
+        foreach (ProofPoint point in points)
+        {
+            Points.Add(point with { Job = job });
+        }
+    }
+
     /// <summary>Returns a job's points in ascending order of position.</summary>
     public List<ProofPoint> Read(in JobRecord job)
     {

@@ -33,11 +33,19 @@ internal static class LogProtocol
     /// <summary>Command.expire_short.</summary>
     public const uint LongResults = 18;
 
+    /// <summary>Job.continues, Command.expire_sparing_chains and Command.bury_sparing_chains.</summary>
+    public const uint CancelledChains = 19;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
     /// <summary>The oldest version that has a protocol, or the floor. Markers, snapshots and backups name it.</summary>
-    public static Version VersionOf(uint protocol) => protocol <= Oldest ? new(0, 30) : JobStateMachine.ProtocolVersion;
+    public static Version VersionOf(uint protocol) => protocol switch
+    {
+        <= Oldest => new(0, 30),
+        SecretJobs => new(0, 35),
+        _ => JobStateMachine.ProtocolVersion,
+    };
 
     /// <summary>Returns a point-in-time view of a state, whose header names the version that it needs.</summary>
     public static JobSnapshot ToSnapshot(JobTables tables) =>
@@ -77,11 +85,17 @@ internal static class LogProtocol
         Kind.EnqueueWithHash or Kind.EnqueueFile or Kind.EnqueueFiles => RequiredBy(command.NewJobSettings!),
         > Kind.None and <= Kind.ExpireTombstones => 0,
         Kind.ExpireShort => LongResults,
+        Kind.ExpireSparingChains or Kind.BurySparingChains => CancelledChains,
         _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
     };
 
     /// <summary>The protocol that a new job needs: that of the newest field that it sets.</summary>
-    public static uint RequiredBy(Job job) => Math.Max(HashFunction.Of(job.Hash).Protocol, job.IsSecret ? SecretJobs : 0);
+    public static uint RequiredBy(Job job) => Math.Max(HashFunction.Of(job.Hash).Protocol, job switch
+    {
+        { Continues: true } => CancelledChains,
+        { IsSecret: true } => SecretJobs,
+        _ => 0,
+    });
 
     /// <summary>The protocol that a state already uses.</summary>
     public static uint RequiredBy(JobTables tables) =>

@@ -44,6 +44,7 @@ internal sealed class RetentionSweeper(
     {
         JobState.Pulled when job.IsLong && options.KeepsLongJobs => null,
         JobState.Pulled => tables.Deliveries.FindPull(job)?.TimeMs + Retention.History.ToMs(options),
+        JobState.Cancelled when job.IsLongCancelledChain && options.KeepsLongJobs => null,
         JobState.Cancelled => job.FinishedMs + Retention.History.ToMs(options),
         JobState.Completed => job.FinishedMs + Retention.Unpulled.ToMs(options),
         _ => null,

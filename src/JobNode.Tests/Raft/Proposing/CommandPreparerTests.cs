@@ -73,7 +73,7 @@ public sealed class CommandPreparerTests : IDisposable
     {
         Entry entry = EntryWith($"/{Hidden}/a", legacyKey: "old");
 
-        CommandPreparer.Prepare(new JobStateMachine().Tables, entry);
+        CommandPreparer.Prepare(new JobStateMachine().Tables, entry, LogProtocol.Current);
 
         Entry expected = EntryWith("", legacyKey: "");
         expected.Commands[0].EnqueueFiles.Paths.Clear();
@@ -105,7 +105,9 @@ public sealed class CommandPreparerTests : IDisposable
         var pull = new Pull { OldKeys = { key }, OldBatchKeys = { key } };
 
         CommandPreparer.Prepare(
-            machine.Tables, new Entry { Commands = { new Command { Enqueue = job }, new Command { Pull = pull } } });
+            machine.Tables,
+            new Entry { Commands = { new Command { Enqueue = job }, new Command { Pull = pull } } },
+            LogProtocol.Current);
 
         Assert.False(machine.Tables.LegacyRules.MayHaveOldKeys);
         Assert.Equal((new Job(), new Pull()), (job, pull));

@@ -114,7 +114,7 @@ internal static class ConfigEndpoints
         string words = retention.Describe(retention.Read(changed));
         if (isHistory && changed.KeepsLongJobs && changed.Retention != retention.Never)
         {
-            words += " Results of a billion iterations or more stay.";
+            words += " Results of a billion iterations or more stay, and so do such proofs of cancelled jobs.";
         }
 
         int jobs = http.RequestServices.GetRequiredService<RetentionSweeper>().CountExpired(retention, changed);

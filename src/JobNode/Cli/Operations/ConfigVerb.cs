@@ -124,7 +124,7 @@ internal static class ConfigVerb
 
     private static string DescribeSource(SettingView setting) => setting switch
     {
-        { KeepsLongJobs: true } => "the default, which spares results of 1e9 iterations or more",
+        { KeepsLongJobs: true } => "the default, which spares results and proofs of 1e9 iterations or more",
         { Stored: false } => "the leader's flag",
         { Overruled.Count: 0 } => "stored",
         _ => $"stored; overrules the flag of {HumanFormat.List([.. setting.OverruledNames ?? setting.Overruled], MaxNamedNodes)}",

@@ -127,8 +127,8 @@ internal sealed class ServeFlags(Verb verb)
 
     private readonly Option<TimeSpan?> _retention = verb.Define(Flags.Retention(
         "--retention",
-        "Expire pulled and cancelled jobs after this long, or 'never' (default 1d, but never for results of 1e9 iterations or "
-        + "more).",
+        "Expire pulled and cancelled jobs after this long, or 'never' (default 1d, but never for results and proofs of 1e9 "
+        + "iterations or more).",
         Retention.History));
 
     private readonly Option<TimeSpan?> _retentionUnpulled = verb.Define(Flags.Retention(

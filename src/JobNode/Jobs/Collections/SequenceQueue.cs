@@ -13,7 +13,7 @@ namespace JobNode.Jobs.Collections;
 /// </remarks>
 internal sealed class SequenceQueue
 {
-    /// <summary>Tags leased or secret results, and paused jobs, so that scans can skip them.</summary>
+    /// <summary>Tags leased or secret results, paused jobs and long cancelled chains, so that scans can skip them.</summary>
     public const JobState Hidden = JobState.Cancelled + 1;
 
     /// <summary>The root is null, a chunk, or a branch with several children.</summary>

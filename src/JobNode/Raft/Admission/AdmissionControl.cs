@@ -74,7 +74,7 @@ internal sealed class AdmissionControl(
             return null;
         }
 
-        Demand[] demands = [.. Demand.Of(tables, commands)];
+        Demand[] demands = [.. Demand.Of(tables, commands).Where(demand => demand.Weight > 0)];
         if (demands.Length == 0)
         {
             return null;
@@ -175,7 +175,7 @@ internal sealed class AdmissionControl(
     private Eviction? FreeOnSharedDisk(JobTables tables, long roomBytes, long excessBytes)
     {
         bool mayFit = tables.Footprint.Bytes - tables.Footprint.MaxFreedBy(tables.Queues.Cancelled.Count) < roomBytes;
-        return mayFit ? Eviction.Of(history.FindCancelled(tables, excessBytes), EvictionReason.Disk) : null;
+        return mayFit ? Eviction.Of(history.FindCancelled(tables, excessBytes, protocol()), EvictionReason.Disk) : null;
     }
 
     /// <summary>
@@ -199,7 +199,7 @@ internal sealed class AdmissionControl(
         }
 
         Command? command = sparesResults
-            ? history.FindCancelled(tables, excessBytes)
+            ? history.FindCancelled(tables, excessBytes, protocol())
             : history.FindAny(tables, excessBytes, protocol());
         return Eviction.Of(command, room.Reason);
 

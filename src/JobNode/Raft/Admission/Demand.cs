@@ -44,6 +44,13 @@ internal readonly record struct Demand(int Command, int Row, Job? Settings, long
                     continue;
                 }
 
+                // A file that continues its cancelled job takes over that job's room.
+                if (points > 0 && settings.SourceKey != 0 && tables.Jobs.FindByKey(job.Key) is { HasProvenProgress: true })
+                {
+                    yield return new Demand(index, row, settings, Bytes: 0, Weight: 0);
+                    continue;
+                }
+
                 string name = command.EnqueueFiles?.Names[row] ?? settings.Name;
                 long bytes = Footprint.BytesOf(points, hasKey: job.Key != UInt128.Zero, hasBatch, name);
                 int parts = lacksPart && newParts.Add(part) ? 1 : 0;

@@ -6,8 +6,8 @@ using JobNode.Protocol;
 namespace JobNode.Raft.Admission;
 
 /// <summary>
-/// Keeps an expiry away from the pulled jobs that are long. The command for that rules out a rollback, so it is used only if the
-/// older one would evict such a job.
+/// Keeps an expiry away from the pulled jobs that are long, and from long cancelled chains. The commands for that rule out a
+/// rollback, so each is used only if an older one would evict such a job.
 /// </summary>
 /// <remarks>It is called under the state lock.</remarks>
 internal sealed class LongResults
@@ -45,6 +45,26 @@ internal sealed class LongResults
     /// <param name="protocol">The log protocol that all voters support. If it lacks the newer command, the expiry stops before
     /// the first long job, and all later history stays with it.</param>
     public Command? Spare(JobTables tables, Expire expire, uint protocol)
+    {
+        long cutoffMs = expire.FinishedBeforeMs;
+        if (!tables.Queues.TryFindLongChain(first: 0, out int chain) || tables.Jobs[chain].FinishedMs >= cutoffMs)
+        {
+            return SparePulled(tables, expire, protocol);
+        }
+
+        Command? older = SparePulled(tables, new Expire(expire) { FinishedBeforeMs = tables.Jobs[chain].FinishedMs }, protocol);
+        if (older is not null || protocol < LogProtocol.CancelledChains)
+        {
+            return older;
+        }
+
+        bool isDue = FindOldestOtherPull(tables)?.TimeMs < cutoffMs
+            || tables.OldestShortCancellationMs < cutoffMs
+            || tables.Jobs.Tombstones.OldestMs < cutoffMs;
+        return isDue ? new Command { ExpireSparingChains = new ExpireShort { Expire = expire, FirstPull = _firstPull } } : null;
+    }
+
+    private Command? SparePulled(JobTables tables, Expire expire, uint protocol)
     {
         if (FindFirstAtRiskMs(tables, expire) is { } pulledMs)
         {

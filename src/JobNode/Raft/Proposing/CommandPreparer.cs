@@ -11,7 +11,10 @@ namespace JobNode.Raft.Proposing;
 internal static class CommandPreparer
 {
     /// <summary>Rewrites the commands in place. The caller holds the state lock.</summary>
-    public static void Prepare(JobTables tables, Entry entry)
+    /// <param name="tables">The state.</param>
+    /// <param name="entry">The next entry.</param>
+    /// <param name="protocol">The log protocol that all voters support.</param>
+    public static void Prepare(JobTables tables, Entry entry, uint protocol)
     {
         for (int i = 0; i < entry.Commands.Count; i++)
         {
@@ -30,6 +33,11 @@ internal static class CommandPreparer
         for (int i = 0; i < entry.Commands.Count; i++)
         {
             entry.Commands[i] = SupersededKeys.Resolve(tables, entry.Commands[i]);
+        }
+
+        if (protocol >= LogProtocol.CancelledChains)
+        {
+            CancelledChains.Resolve(tables, entry);
         }
     }
 

@@ -250,7 +250,9 @@ internal sealed class Proposer(
             long term = raft.Term;
             CancellationToken leading = raft.LeadershipToken;
             await CatchUpAsync(term);
-            if (!floor.IsReached)
+
+            // A leader that has just started would delete a chain, only because it does not know yet that it may continue it.
+            if (!floor.IsReached || (!voters.Negotiated.IsCompleted && _commands.Exists(CancelledChains.MayContinue)))
             {
                 await voters.Negotiated.WaitAsync(leading);
             }
@@ -376,7 +378,7 @@ internal sealed class Proposer(
             entry.Commands.Add(admitted.Logged);
         }
 
-        CommandPreparer.Prepare(tables, entry);
+        CommandPreparer.Prepare(tables, entry, voters.Protocol);
         clock.Stamp(entry, tables);
         return new NextEntry(entry, eviction, admitted);
     }
