@@ -8,11 +8,13 @@ namespace JobNode.Client.Api;
 /// <param name="Replayed">Present, in a line for a request with a source, if the cluster already had the job.</param>
 /// <param name="Result">Present, in a line for a request with "Prefer: return=representation", if the result is known.</param>
 /// <param name="Warning">Present if the batch that the request named does not list the job; says why.</param>
+/// <param name="ContinuedFrom">Present if the job continues a cancelled one of the same file: the iterations of that.</param>
 internal sealed record EnqueuedJob(
     string Id,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Replayed = false,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Result = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Warning = null);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Warning = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] ulong ContinuedFrom = 0);
 
 /// <summary>One result of a pull.</summary>
 /// <param name="Id">The job's UUID.</param>

@@ -81,6 +81,12 @@ internal sealed class BulkResponseWriter
             length += more;
         }
 
+        if (job.ContinuedFrom > 0)
+        {
+            Utf8.TryWrite(line[length..], $",\"continuedFrom\":{job.ContinuedFrom}", out int more);
+            length += more;
+        }
+
         line[length] = (byte)'}';
         WriteLine(line[..(length + 1)]);
     }

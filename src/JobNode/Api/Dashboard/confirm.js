@@ -77,7 +77,11 @@ export const warnOfOthers = owners => {
 /** @param {Job} job */
 export const cancelJob = job => confirmRequest({
   title: "Cancel this job?", button: "Cancel job", method: "DELETE", path: `jobs/${segmentOf(job.id)}`,
-  lines: [`The progress of ${nameOrId(job)} will be lost.`, warnOfOthers(ownersOf(job))],
+  lines: [
+    job.proof ? `${nameOrId(job)} will stop. Its proof so far stays until the job expires.`
+      : `The progress of ${nameOrId(job)} will be lost.`,
+    warnOfOthers(ownersOf(job)),
+  ],
 }, `${nameOrId(job)} was cancelled.`);
 
 /**

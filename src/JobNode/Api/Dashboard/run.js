@@ -14,10 +14,12 @@ import { escapePath, shorten } from "./names.js";
  * @property {string} [id] of its job, unless it was uploaded alone
  * @property {"created" | "replayed"} [outcome] set once it has a job
  * @property {string} [warning] why the batch does not list that job
+ * @property {boolean} [continues] whether that job has taken over the progress of a cancelled one
  * @property {string} [problem] why it has none
  * @property {number} [sent] bytes uploaded so far
  * @typedef {{ digest?: string, data?: string }} Content
- * @typedef {{ id?: string, replayed?: boolean, warning?: string, status?: number }} Answer a line of the response
+ * @typedef {{ id?: string, replayed?: boolean, warning?: string, continuedFrom?: number, status?: number }} Answer a line
+ *   of the response
  * @typedef {{ run?: string, client?: string, warning?: string }} Start see RunView in Contracts.cs
  * @typedef {{ warning?: string, superseded?: number, supersededPending?: number, leftInOtherRun?: number,
  *   lastRun?: import("./results.js").LastRun }} Finish likewise
@@ -308,10 +310,12 @@ export class Run {
     let failure;
     items.forEach((item, index) => {
       /** @type {Answer} */
-      const { id, replayed, warning, status = 0 } = answers[index]?.startsWith("{") ? JSON.parse(answers[index]) : {};
+      const answer = answers[index]?.startsWith("{") ? JSON.parse(answers[index]) : {};
+      const { id, replayed, warning, continuedFrom, status = 0 } = answer;
       if (id) {
         item.id = id;
         item.warning = warning;
+        item.continues = continuedFrom !== undefined;
         item.outcome = replayed && !item.key ? "replayed" : "created";
         return;
       }
@@ -340,7 +344,9 @@ export class Run {
     this.uploadReason ||= "large";
     const path = `enqueue?${this.#query(item, this.#identityOf(item))}`;
     const xhr = await this.#exchange("PUT", path, [item], item.body, item.key ? { "Idempotency-Key": item.key } : {});
-    if (xhr) item.outcome = xhr.getResponseHeader("Idempotent-Replayed") === "true" && !item.key ? "replayed" : "created";
+    if (!xhr) return;
+    item.outcome = xhr.getResponseHeader("Idempotent-Replayed") === "true" && !item.key ? "replayed" : "created";
+    item.continues = xhr.responseText.includes('"continuedFrom"');
   }
 
   /**

@@ -69,12 +69,14 @@ const changesOf = ({ source, replaces, fields: { batch }, start: { client }, fin
 const notesOf = ({ items }) => {
   const failed = items.filter(item => item.problem), unlisted = items.filter(item => item.warning);
   const shortened = items.filter(item => item.outcome).map(item => shorten(escapePath(item.path))).filter(isShortened);
+  const continued = items.filter(item => item.continues).map(item => item.path);
   return [
     ...nameList(`${plural(failed.length, "file")} could not be sent`,
       [...new Set(failed.map(item => `${item.path}: ${item.problem}`))]),
     ...failed.length > 0 ? [el("p", {}, "Fix or remove what could not be sent, and then choose the files again.")] : [],
     ...nameList(`${plural(unlisted.length, "file is", "files are")} not in the batch's list`,
       unlisted.map(item => `${item.path}: ${item.warning}`)),
+    ...nameList(plural(continued.length, "file continues its cancelled job", "files continue their cancelled jobs"), continued),
     ...nameList(`${plural(shortened.length, "name")} had more than 255 bytes, and only the end was kept`, shortened),
   ];
 };

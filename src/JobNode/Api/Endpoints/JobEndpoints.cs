@@ -129,7 +129,7 @@ internal static class JobEndpoints
 
         if (!Query.WantsText(http.Request))
         {
-            return new JsonResponse(new EnqueuedJob(id, Warning: enqueued.Warning));
+            return new JsonResponse(new EnqueuedJob(id, Warning: enqueued.Warning, ContinuedFrom: enqueued.ContinuedFrom));
         }
 
         http.Response.Headers[WarningHeader] = enqueued.Warning;

@@ -236,7 +236,8 @@ internal sealed class Enqueuer(
         // the command twice, so the job is still new to the client.
         UInt128 id = outcome.Code == Code.Duplicate ? outcome.Id.ToUInt128() : row.Id;
         Digest512? result = FindResult(job, row, outcome);
-        return new Enqueued(Problem: null, new JobId(id), IsReplay: id != row.Id, job.Hash, result, Explain(outcome.Absence));
+        string? warning = Explain(outcome.Absence);
+        return new Enqueued(Problem: null, new JobId(id), id != row.Id, job.Hash, result, warning, outcome.ContinuedFrom);
     }
 
     /// <summary>
@@ -295,10 +296,12 @@ internal sealed class Enqueuer(
 /// <param name="Hash">The job's function.</param>
 /// <param name="Result">The job's result, or null if it is not known yet.</param>
 /// <param name="Warning">Why the batch does not list the job, or null if it does.</param>
+/// <param name="ContinuedFrom">The iterations that the job has taken over from a cancelled one, or 0.</param>
 internal readonly record struct Enqueued(
     Problem? Problem,
     JobId Id = default,
     bool IsReplay = false,
     HashKind Hash = default,
     Digest512? Result = null,
-    string? Warning = null);
+    string? Warning = null,
+    ulong ContinuedFrom = 0);

@@ -14,7 +14,9 @@ namespace JobNode.Cli.Files;
 /// <param name="IsReplay">Whether the cluster already had it.</param>
 /// <param name="Result">Null unless the response had it.</param>
 /// <param name="Warning">Why its batch does not list it, or null.</param>
-internal readonly record struct SentJob(JobId Id, bool IsReplay, Digest512? Result, string? Warning = null)
+/// <param name="ContinuedFrom">The iterations that it has taken over from a cancelled job, or 0.</param>
+internal readonly record struct SentJob(
+    JobId Id, bool IsReplay, Digest512? Result, string? Warning = null, ulong ContinuedFrom = 0)
 {
     public bool Exists => Id != default;
 }
@@ -75,6 +77,10 @@ internal sealed class BulkEnqueue(ApiClient api, HashFunction function, bool wan
                 else if (field.SequenceEqual("warning"u8))
                 {
                     job = job with { Warning = json.GetString() };
+                }
+                else if (field.SequenceEqual("continuedFrom"u8) && json.TryGetUInt64(out ulong done))
+                {
+                    job = job with { ContinuedFrom = done };
                 }
 
                 json.Skip();

@@ -331,10 +331,24 @@ internal sealed class EnqueueVerb(
             _failures.Add($"the batch is incomplete. {problem.Detail}");
         }
 
+        WriteContinuations();
         if (options.Key is not null && _run.Jobs is [{ IsReplay: true } replayed])
         {
             await RejectIfCancelledAsync(replayed.Id, cancellation);
         }
+    }
+
+    /// <summary>Names the files that continue their cancelled jobs. With --wait, this must not wait for the results.</summary>
+    private void WriteContinuations()
+    {
+        if (!options.HasProof || Sent.Where(file => file.Job.ContinuedFrom > 0).ToArray() is not [var first, .. var others])
+        {
+            return;
+        }
+
+        string more = others.Length == 0 ? "" : $", like {HumanFormat.Count(others.Length, "other file")}";
+        parsed.WriteNotice($"{first.File.Name} continues its cancelled job from iteration {first.Job.ContinuedFrom}{more}. "
+            + "Use --again to start from zero.");
     }
 
     /// <summary>Prints on a thread of its own, since a slow reader must not hold up the run.</summary>
