@@ -1,8 +1,10 @@
 using System.CommandLine;
+using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Client;
+using JobNode.Client.Api;
 using JobNode.Hashing.Chains;
 using JobNode.Settings.Text;
 
@@ -32,6 +34,13 @@ internal static class ProofVerb
     {
         var output = OutputFile.Of(parsed);
         output?.Check(checkReplacement: () => ReadSaved(output));
+        await api.ConnectAsync(cancellation);
+        id = await parsed.RetryAsync(() => ShortIds.ExpandAsync(api, id, cancellation), cancellation);
+        if (mayBePartial)
+        {
+            await WarnIfStoppedAsync(parsed, api, id, cancellation);
+        }
+
         byte[] content = await FetchAsync(parsed, api, id, mayBePartial, cancellation);
         if (output is null)
         {
@@ -47,6 +56,21 @@ internal static class ProofVerb
         catch (ProofException error)
         {
             throw new CliException($"{api.Node} has sent no usable proof ({error.Message}). Check --node, or upgrade jobnode.");
+        }
+    }
+
+    /// <summary>A script that saves the proof every night would otherwise succeed for months without any gain.</summary>
+    private static async Task WarnIfStoppedAsync(ParseResult parsed, ApiClient api, string id, CancellationToken cancellation)
+    {
+        JobView job = await parsed.RetryAsync(
+            () => api.GetAsync($"/jobs/{Routes.Segment(id)}", ApiJson.Default.JobView, cancellation), cancellation);
+        if (job is { Proof: true, Paused: true })
+        {
+            parsed.WriteNotice($"the proof is not growing: {PausedJobs.Describe(job, parsed)}");
+        }
+        else if (job is { Proof: true, State: JobStates.Cancelled })
+        {
+            parsed.WriteNotice($"the proof is not growing: job {job.Id} was cancelled.");
         }
     }
 
@@ -85,8 +109,6 @@ internal static class ProofVerb
     private static async Task<byte[]> FetchAsync(
         ParseResult parsed, ApiClient api, string id, bool mayBePartial, CancellationToken cancellation)
     {
-        await api.ConnectAsync(cancellation);
-        id = await parsed.RetryAsync(() => ShortIds.ExpandAsync(api, id, cancellation), cancellation);
         string path = $"/jobs/{Routes.Segment(id)}/proof{(mayBePartial ? "?partial=true" : "")}";
         try
         {
