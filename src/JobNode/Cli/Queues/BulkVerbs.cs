@@ -94,18 +94,9 @@ internal static class BulkVerbs
         if (selection.Ids.Count > 0)
         {
             JobSelection distinct = selection with { Ids = [.. selection.Ids.Distinct()] };
-            try
-            {
-                return await distinct.ForEachIdAsync(
-                    parsed,
-                    (id, _) => ChangeOneAsync(verb, route, id, parsed, api, cancellation),
-                    (json, _) => Changes.Print(parsed, json));
-            }
-            catch (OperationCanceledException) when (distinct.Ids.Count > 1)
-            {
-                parsed.WriteNotice($"up to {ApiClient.MaxConcurrentRequests} more jobs may have been changed.");
-                throw;
-            }
+            return verb == "cancel" && answers is not null
+                ? await ConfirmAndCancelAsync(distinct, route, answers, parsed, api, cancellation)
+                : await ChangeEachAsync(verb, route, distinct, parsed, api, cancellation);
         }
 
         bool selectsWholeBatch = selection is { Batch: not null, Client: null, Search: null, State: null };
@@ -133,6 +124,53 @@ internal static class BulkVerbs
 
         await api.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs);
         return 0;
+    }
+
+    /// <summary>Reads the jobs, asks if they have cost much, and cancels those that were found.</summary>
+    private static async Task<int> ConfirmAndCancelAsync(
+        JobSelection selection,
+        string route,
+        TextReader answers,
+        ParseResult parsed,
+        ApiClient api,
+        CancellationToken cancellation)
+    {
+        OrderedDictionary<string, JobView> jobs = [];
+        int code = await selection.ForEachIdAsync(
+            parsed,
+            (typedId, _) => api.RetryOverloadAsync(() => ReadAsync(typedId), cancellation),
+            (job, _) => jobs[job.Id] = job);
+        if (CostlyJobs.DescribeCancelling(jobs.Values, api.Time.GetUtcNow()) is { } effect
+            && !await parsed.ConfirmAsync(answers, effect, cancellation))
+        {
+            return code;
+        }
+
+        JobSelection found = selection with { Ids = [.. jobs.Keys] };
+        return Math.Max(code, await ChangeEachAsync("cancel", route, found, parsed, api, cancellation));
+
+        async Task<JobView> ReadAsync(string typedId)
+        {
+            string id = await ShortIds.ExpandAsync(api, typedId, cancellation);
+            return await api.GetAsync($"/jobs/{Routes.Segment(id)}", ApiJson.Default.JobView, cancellation);
+        }
+    }
+
+    private static async Task<int> ChangeEachAsync(
+        string verb, string route, JobSelection selection, ParseResult parsed, ApiClient api, CancellationToken cancellation)
+    {
+        try
+        {
+            return await selection.ForEachIdAsync(
+                parsed,
+                (id, _) => ChangeOneAsync(verb, route, id, parsed, api, cancellation),
+                (json, _) => Changes.Print(parsed, json));
+        }
+        catch (OperationCanceledException) when (selection.Ids.Count > 1)
+        {
+            parsed.WriteNotice($"up to {ApiClient.MaxConcurrentRequests} more jobs may have been changed.");
+            throw;
+        }
     }
 
     private static async Task<string> ChangeOneAsync(
