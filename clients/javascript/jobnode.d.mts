@@ -81,6 +81,18 @@ export type Job = {
      */
     secret?: true;
     /**
+     * Present if the job is unfinished, and every iteration of it is computed twice.
+     */
+    rechecked?: true;
+    /**
+     * Present if the job continues a saved proof: the iterations before it.
+     */
+    earlierIterations?: number;
+    /**
+     * With a proof: how long its chain so far takes on a fast core.
+     */
+    provenSeconds?: number;
+    /**
      * The API address of the node that computes it.
      */
     node?: string | null;

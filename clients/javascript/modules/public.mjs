@@ -47,6 +47,9 @@ import { count, enumerate, messageOf, printable } from "./messages.mjs";
  * @property {string} [expiresAt] When the cluster forgets the job. Only from `read` and `wait`, and once it is known.
  * @property {true} [proof] Present if the job keeps a proof.
  * @property {true} [secret] Present if the job is part of a time lock.
+ * @property {true} [rechecked] Present if the job is unfinished, and every iteration of it is computed twice.
+ * @property {number} [earlierIterations] Present if the job continues a saved proof: the iterations before it.
+ * @property {number} [provenSeconds] With a proof: how long its chain so far takes on a fast core.
  * @property {string | null} [node] The API address of the node that computes it.
  * @property {string} [nodeName] That node's cluster address, if its API address is on loopback.
  */

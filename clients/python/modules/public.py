@@ -118,6 +118,9 @@ class Job:
     `superseded` if a later run has taken it off its batch's list. `proof` says that it keeps a proof, and `secret`
     that it is part of a time lock. `node` is the API address of the node that computes it; if that is on loopback, `node_name` is
     its cluster address. Times are in ISO 8601. Only `read` and `wait` return `expires_at`, when the cluster forgets the job.
+
+    `rechecked` says that every iteration of an unfinished job is computed twice. With a proof, `proven_seconds` is how long the
+    chain so far takes on a fast core, including the `earlier_iterations` of a saved proof that the job continues.
     """
 
     id: str
@@ -142,6 +145,9 @@ class Job:
     secret: bool = False
     node: str | None = None
     node_name: str | None = None
+    rechecked: bool = False
+    earlier_iterations: int = 0
+    proven_seconds: float | None = None
 
 
 @dataclass(frozen=True)

@@ -213,6 +213,9 @@ internal sealed record ClientView(
 /// <c>GET /jobs/{id}</c>, and once that is known.</param>
 /// <param name="NodeName">The cluster address of the node that is computing it, if its API address is on loopback.</param>
 /// <param name="Secret">Present if the job belongs to a time lock, so that its result is not shown.</param>
+/// <param name="Rechecked">Present if the job is unfinished, and every iteration of it is computed twice.</param>
+/// <param name="EarlierIterations">Present if the job continues a saved proof: the iterations of that chain before it.</param>
+/// <param name="ProvenSeconds">Present if the job records a proof: how long its chain so far takes on a fast core.</param>
 internal sealed record JobView(
     string Id,
     string State,
@@ -235,7 +238,10 @@ internal sealed record JobView(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Proof = false,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? ExpiresAt = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? NodeName = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Secret = false);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Secret = false,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Rechecked = false,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] ulong EarlierIterations = 0,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] double? ProvenSeconds = null);
 
 /// <summary>An entry in a job's history. A lease expiry may lie in the future.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>

@@ -81,6 +81,13 @@ public sealed class OneNode : IAsyncLifetime
             new Command { Complete = new() { Id = job.ToBytes(), Digest = ByteString.CopyFrom(new byte[64]) } }, default);
     }
 
+    internal async Task CheckpointAsync(string id, ulong done)
+    {
+        Assert.True(JobId.TryParse(id, out JobId job));
+        var progress = new ChainState { Id = job.ToBytes(), Digest = ByteString.CopyFrom(new byte[64]), Done = done };
+        await Cluster.Get<CommandRouter>(0).SendAsync(new Command { Checkpoint = progress }, default);
+    }
+
     internal static async Task AssertProblemAsync(HttpResponseMessage response, int status, string type, string hint = "")
     {
         string text = await response.Content.ReadAsStringAsync();

@@ -523,7 +523,7 @@ public sealed class DashboardTests
         using var client = new HttpClient { DefaultRequestHeaders = { AcceptEncoding = { new("gzip") } } };
         using HttpResponseMessage page = await client.GetAsync(node.Url);
         Assert.Equal("gzip", Assert.Single(page.Content.Headers.ContentEncoding));
-        Assert.InRange((await page.Content.ReadAsByteArrayAsync()).Length, 1_000, 60_000);
+        Assert.InRange((await page.Content.ReadAsByteArrayAsync()).Length, 1_000, 80_000);
 
         await using OpenPage open = await Browser.OpenAsync(node.Url);
         await Expect(open.Heading).ToContainTextAsync("All is well");

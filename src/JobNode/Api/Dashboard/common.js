@@ -24,6 +24,9 @@ import { isolate, isolatePlain, withoutControls } from "./bidi.js";
  * @property {string} [nodeName] present if the API address of the node does not identify it
  * @property {boolean} [superseded]
  * @property {boolean} [proof]
+ * @property {boolean} [rechecked]
+ * @property {number | string} [earlierIterations] of the saved proof that it continues
+ * @property {number} [provenSeconds]
  * @property {string} [expiresAt] only for a job that is read alone
  */
 
@@ -33,10 +36,10 @@ export const hasUnsavedWork = () => unsavedWork.some(exists => exists());
 addEventListener("beforeunload", event => { if (hasUnsavedWork()) event.preventDefault(); });
 
 /** Parses JSON that has jobs. Large counts become strings, because numbers above 2^53 are rounded. @param {string} text */
-export const parseJobs = text => JSON.parse(text.replace(/("iterations(?:Done)?":)(\d{16,})/g, '$1"$2"'));
+export const parseJobs = text => JSON.parse(text.replace(/("(?:earlierI|i)terations(?:Done)?":)(\d{16,})/g, '$1"$2"'));
 
 /** The inverse of `parseJobs`. @param {Job} job */
-export const stringifyJob = job => JSON.stringify(job).replace(/("iterations(?:Done)?":)"(\d+)"/g, "$1$2");
+export const stringifyJob = job => JSON.stringify(job).replace(/("(?:earlierI|i)terations(?:Done)?":)"(\d+)"/g, "$1$2");
 
 /** Never abbreviated: 1,000,001 iterations give a different result than 1 M. @param {number | string} count */
 export const exactly = count => BigInt(count).toLocaleString("en");
@@ -185,6 +188,15 @@ export const duration = seconds => {
   if (seconds < 172800) return `${(seconds / 3600).toFixed(1)} h`;
   if (seconds < 1e8) return `${Math.round(seconds / 86400)} days`;
   return `${compact(seconds / 31557600)} years`;
+};
+
+/** Rounds down like HumanFormat.DurationFloor, for a time that somebody relies on. @param {number} seconds */
+export const durationFloor = seconds => {
+  if (seconds < 1) return "less than a second";
+  if (seconds < 120) return `${Math.floor(seconds)} s`;
+  if (seconds < 5400) return `${Math.floor(seconds / 60)} min`;
+  if (seconds < 172800) return `${(Math.floor(seconds / 360) / 10).toFixed(1)} h`;
+  return `${Math.floor(seconds / 86400)} days`;
 };
 
 /** Formats the time of day, with the date unless it is today. @param {string | number} time */

@@ -1,14 +1,15 @@
 // The job detail view: fields, history, and actions.
 import { cancelJob, changeJobs, warnOfOthers } from "./confirm.js";
 import {
-  bind, byId, copy, duration, el, exactly, formatTime, parseJobs, reconcile, setText, setTitle, shortId, showFacts,
+  bind, byId, copy, duration, durationFloor, el, exactly, formatTime, parseJobs, reconcile, setText, setTitle, shortId,
+  showFacts,
 } from "./common.js";
 import { hashTitleOf } from "./functions.js";
 import { ApiError, mayChange, ownersOf, request, segmentOf, whyMissing } from "./api.js";
 import { about, isStale, steady, timeLeft } from "./estimate.js";
 import { maxPageSize, readJobs } from "./paging.js";
 import { hrefOf, navigate, route } from "./route.js";
-import { isOpen, percentOf, showState, stateOf } from "./rows.js";
+import { doneOf, isEndless, isOpen, showState, stateOf } from "./rows.js";
 import { sendAgain } from "./send.js";
 import { showText } from "./viewer.js";
 import { openVerify } from "./verify.js";
@@ -100,12 +101,12 @@ const render = job => {
   const started = Date.parse(job.enqueuedAt);
   setText(byId("job-error"), "");
   setText(byId("job-name"), name);
-  setTitle(isOpen(job) && !job.paused ? percentOf(job) : stateOf(job), name);
+  setTitle(isOpen(job) && !job.paused ? doneOf(job) : stateOf(job), name);
   const start = job.startsInSeconds && !job.paused ? `starts in ${about(steady(`start ${job.id}`, job.startsInSeconds))}` : "";
   showState(byId("job-state"), stateOf(job));
-  outlook = isOpen(job) ? [percentOf(job), start, timeLeft(job.id, job.etaSeconds)] : [];
+  outlook = isOpen(job) ? [doneOf(job), start, isEndless(job) ? "endless" : timeLeft(job.id, job.etaSeconds)] : [];
   showOutlook();
-  byId("job-bar").hidden = !isOpen(job);
+  byId("job-bar").hidden = !isOpen(job) || isEndless(job);
   bar.value = job.progress;
 
   const finished = job.completedAt === null ? null : Date.parse(job.completedAt);
@@ -113,6 +114,9 @@ const render = job => {
     { label: "Result", text: job.result, isCode: true },
     { label: "Function", text: hashTitleOf(job) },
     { label: "Iterations", text: progressOf(job) },
+    { label: "Earlier iterations", text: job.earlierIterations !== undefined && exactly(job.earlierIterations) },
+    { label: "Proves", text: job.provenSeconds !== undefined && `${durationFloor(job.provenSeconds)} of a fast core` },
+    { label: "Rechecked", text: job.rechecked === true && "Every iteration is computed twice." },
     { label: "Batch", text: job.batch, href: hrefOf({ batch: job.batch ?? "" }) },
     { label: "Superseded", text: job.superseded === true && "A later run of its folder has taken it off the batch's list." },
     { label: "Client", text: job.client, href: hrefOf({ client: ownersOf(job)[0] }) },

@@ -14,6 +14,13 @@ export const isOpen = job => job.state === "pending" || job.state === "running";
 /** @param {{ progress: number }} work */
 export const percentOf = work => `${Math.floor(100 * work.progress)}%`;
 
+/** Decades of the fastest core, so a percentage says nothing. @param {Job} job */
+export const isEndless = job => Number(job.iterations) >= 1e17;
+
+/** A percentage, or the iterations of an endless chain. @param {Job} job */
+export const doneOf = job =>
+  isEndless(job) ? `${compact(Number(job.earlierIterations ?? 0) + Number(job.iterationsDone))} done` : percentOf(job);
+
 /** @param {Job} job */
 export const stateOf = job => isOpen(job) && job.paused ? "paused" : job.state;
 
@@ -67,9 +74,9 @@ export const makeRow = first => {
     time, cell("actions", cancel, result)), (/** @type {Job} */ job) => {
     showState(badge, job.superseded ? "superseded" : stateOf(job));
     setText(priority, job.priority > 0 ? `priority ${job.priority}` : "");
-    bar.hidden = !isOpen(job);
+    bar.hidden = !isOpen(job) || isEndless(job);
     bar.value = job.progress;
-    setText(percent, isOpen(job) ? percentOf(job) : "");
+    setText(percent, isOpen(job) ? doneOf(job) : "");
     setText(digest, job.result ?? "");
     setText(time, isOpen(job) ? timeLeft(id, job.etaSeconds) : formatTime(job.completedAt ?? job.enqueuedAt));
     cancel.hidden = !isOpen(job) || !(mayChange(job) || mayOnlyCancel(job));

@@ -203,7 +203,8 @@ internal static class JobEndpoints
         string? unbatched,
         ReplicatedJobs jobs,
         SchedulerService scheduler,
-        EtaService eta)
+        EtaService eta,
+        [FromServices] EffectiveSettings settings)
     {
         const int MaxScanned = 1_000_000;
         int count = Query.ParseLimit(limit);
@@ -231,7 +232,7 @@ internal static class JobEndpoints
             next = jobs.Read(tables =>
             {
                 (List<JobRecord> page, PageCursor? nextCursor) = reader.Read(tables, count - found.Count, next.Value);
-                found.AddRange(page.Select(job => WithLabels(tables, job, key)));
+                found.AddRange(page.Select(job => WithLabels(tables, job, key, settings.Current)));
                 return nextCursor;
             });
         }
@@ -276,7 +277,7 @@ internal static class JobEndpoints
         }
 
         (LabeledJob? found, long? expiresMs) = jobs.Read<(LabeledJob?, long?)>(tables => Find(tables) is { } record
-            ? (WithLabels(tables, record, key), RetentionSweeper.FindExpiryMs(tables, record, settings.Current))
+            ? (WithLabels(tables, record, key, settings.Current), RetentionSweeper.FindExpiryMs(tables, record, settings.Current))
             : default);
         if (found is null)
         {
@@ -328,12 +329,13 @@ internal static class JobEndpoints
         $"{ChainProof.HeaderOf(function)}\n"
         + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
 
-    private static LabeledJob WithLabels(JobTables tables, in JobRecord job, SecretKey? key) => new(
+    private static LabeledJob WithLabels(JobTables tables, in JobRecord job, SecretKey? key, NodeOptions options) => new(
         job,
         tables.Labels.Of(job.Id),
         tables.Clients.NameOf(job.ClientNumber),
         tables.Labels.IsSuperseded(job.Id),
-        IsWithheld: job.IsSecret && key?.Opens(tables, job) != true);
+        IsWithheld: job.IsSecret && key?.Opens(tables, job) != true,
+        IsRechecked: job.State == JobState.Pending && new RecheckRule(options.RecheckFrom).Covers(tables, job));
 
     private static async Task<List<JobView>> ToViewsAsync(
         List<LabeledJob> jobs, SchedulerService scheduler, EtaService eta, CancellationToken token)
@@ -356,7 +358,7 @@ internal static class JobEndpoints
 
     private static JobView View(LabeledJob labeled, JobProgress? running, JobEta estimate)
     {
-        (JobRecord job, JobLabel label, string? client, bool isSuperseded, bool isWithheld) = labeled;
+        (JobRecord job, JobLabel label, string? client, bool isSuperseded, bool isWithheld, bool isRechecked) = labeled;
         ulong done = Math.Max(job.Done, running?.Done ?? 0);
         string state = running is null ? JobStates.Of(job.State) : JobStates.Running;
         var function = HashFunction.Of(job.Function);
@@ -368,6 +370,7 @@ internal static class JobEndpoints
         double? secondsToStart = running is null ? estimate.SecondsToStart : null;
         string? node = running?.Node.ApiAddress;
         string? nodeName = running?.Node.Name;
+        ulong earlier = job.HasProof ? Continuation.ParseOffset(label.Name) ?? 0 : 0;
 
         return new JobView(
             new JobId(job.Id).ToString(),
@@ -390,9 +393,13 @@ internal static class JobEndpoints
             isSuperseded,
             job.HasProof,
             NodeName: nodeName == node ? null : nodeName,
-            Secret: isWithheld);
+            Secret: isWithheld,
+            Rechecked: isRechecked,
+            EarlierIterations: earlier,
+            ProvenSeconds: job.HasProof ? ((double)earlier + done) / function.ReferenceRate : null);
     }
 
     /// <summary>A job with its label and its client's name, which is null if unknown.</summary>
-    private sealed record LabeledJob(JobRecord Job, JobLabel Label, string? Client, bool IsSuperseded, bool IsWithheld);
+    private sealed record LabeledJob(
+        JobRecord Job, JobLabel Label, string? Client, bool IsSuperseded, bool IsWithheld, bool IsRechecked);
 }

@@ -80,7 +80,7 @@ internal static class JobsVerb
                 ShortIds.Of(job.Id),
                 StateOf(job),
                 PriorityOf(job),
-                HumanFormat.Percent(job.Progress),
+                ChainProgress.Abbreviate(job),
                 HumanFormat.Compact(job.Iterations),
                 showsHash ? job.Hash : "",
                 Terminal.ShortEstimate(job.EtaSeconds),
@@ -132,7 +132,6 @@ internal static class JobsVerb
     private static IEnumerable<string> DetailLines(JobView job, List<JobHistoryEntry> history)
     {
         string onNode = job.Node is null ? "" : $" on {job.NodeName ?? job.Node}";
-        string timeLeft = job.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "";
         string? starts = job.StartsInSeconds is { } start ? $"in {HumanFormat.Estimate(start)}" : null;
         List<(string Label, string? Value)> lines =
         [
@@ -141,7 +140,9 @@ internal static class JobsVerb
             ("batch", job.Batch),
             ("client", job.Client),
             ("state", StateOf(job) + onNode),
-            ("progress", $"{HumanFormat.Percent(job.Progress)} of {HumanFormat.Count(job.Iterations, "iteration")}{timeLeft}"),
+            ("progress", ChainProgress.Describe(job)),
+            ("proves", ChainProgress.DescribeProof(job)),
+            ("checks", job.Rechecked ? "rechecked: every iteration is computed twice" : null),
             ("hash", job.Hash),
             ("starts", starts),
             ("priority", $"{job.Priority}"),
@@ -261,7 +262,7 @@ internal static class JobsVerb
 
         foreach (JobView job in page.Jobs)
         {
-            output.WriteLine($"{job.Id,-36}  {StateOf(job),-9}  {HumanFormat.Percent(job.Progress),6}  "
+            output.WriteLine($"{job.Id,-36}  {StateOf(job),-9}  {ChainProgress.Abbreviate(job),6}  "
                 + $"{HumanFormat.Compact(job.Iterations),6}  {Printable.Of(job.Name ?? "")}");
         }
     }
