@@ -61,6 +61,8 @@ internal sealed record ClusterStatus(
     public string NameOfSelf() =>
         Nodes.FirstOrDefault(node => node.Id == Node.Id)?.Name ?? NodeName.Of(Node.ApiAddress, Node.Address);
 
+    public bool HasComputingNode() => Nodes.Any(node => node is { Alive: true, HashThreads: > 0, Quarantine: null });
+
     /// <summary>Returns the quarantines that have outlived their nodes.</summary>
     public IEnumerable<QuarantineView> ListDepartedInQuarantine() =>
         (Quarantines ?? []).ExceptBy(Nodes.Select(node => node.Id), quarantine => quarantine.Node);

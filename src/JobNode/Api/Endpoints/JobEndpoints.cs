@@ -321,13 +321,10 @@ internal static class JobEndpoints
         // A line is held as UTF-16, and again as UTF-8.
         const int BytesPerPoint = 3 * 150;
         await RequestMemory.Of(http).ReserveAsync(points.Count * BytesPerPoint);
-        await http.DisconnectIfStalledAsync(Results.Text(FormatProof(function, points)).ExecuteAsync(http));
+        var proof = new ChainProof(function, points.ConvertAll(point => new ProofLine(point.Position, point.Digest, Number: 0)));
+        await http.DisconnectIfStalledAsync(Results.Text(proof.Format()).ExecuteAsync(http));
         return Results.Empty;
     }
-
-    private static string FormatProof(HashFunction function, List<ProofPoint> points) =>
-        $"{ChainProof.HeaderOf(function)}\n"
-        + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
 
     private static LabeledJob WithLabels(JobTables tables, in JobRecord job, SecretKey? key, NodeOptions options) => new(
         job,

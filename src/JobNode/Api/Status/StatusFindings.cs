@@ -34,7 +34,7 @@ internal static class StatusFindings
         findings.AddRange((status.Differences ?? []).Where(setting => setting.Lasting).Select(setting => setting.Text));
 
         bool hasWork = status.Leader is not null && status.Queue.Pending + status.Queue.Running > 0;
-        if (hasWork && !status.Nodes.Any(node => node is { Alive: true, HashThreads: > 0, Quarantine: null }))
+        if (hasWork && !status.HasComputingNode())
         {
             findings.Add("No node is computing, so jobs make no progress. Start one without --threads 0.");
         }

@@ -98,6 +98,10 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
         return new ChainProof(function, points);
     }
 
+    /// <summary>Returns the text that <see cref="Parse"/> reads.</summary>
+    public string Format() =>
+        $"{HeaderOf(function)}\n" + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
+
     /// <param name="iterations">The expected chain length. Like the data, it must come from the verifier, not the proof.</param>
     /// <param name="result">The expected result, if known.</param>
     /// <exception cref="ProofException">The proof is for a different claim.</exception>
