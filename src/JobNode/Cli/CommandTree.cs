@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using JobNode.Cli.Chains;
 using JobNode.Cli.Enrollment;
+using JobNode.Cli.Extending;
 using JobNode.Cli.Files;
 using JobNode.Cli.Locks;
 using JobNode.Cli.Operations;
@@ -31,7 +32,7 @@ internal static class CommandTree
                 BulkVerbs.CreatePrioritize(),
             ]),
             ("Verify chains and lock secrets",
-                [ProofVerb.Create(), VerifyVerb.Create(), LockVerb.Create(), UnlockVerb.Create()]),
+                [ProofVerb.Create(), ExtendVerb.Create(), VerifyVerb.Create(), LockVerb.Create(), UnlockVerb.Create()]),
             ("Run a cluster",
             [
                 ServeVerb.Create(serve),

@@ -29,6 +29,12 @@ internal sealed record VerifiedFile(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Lines = null);
 
 /// <summary>
+/// Output of <c>extend --json</c>. <c>Seconds</c> is the time that the iterations prove, and <c>Gain</c> counts those that the
+/// run has added. <c>Id</c> is the job that continues the proof, or null.
+/// </summary>
+internal sealed record ExtendedProof(string Proof, ulong Iterations, double Seconds, ulong Gain, bool Finished, string? Id);
+
+/// <summary>
 /// Output of <c>backup --json</c>. <c>Index</c> is the last log entry included; equal states have equal digests.
 /// </summary>
 internal sealed record SavedBackup(string File, long Bytes, long? Index, string? Digest, int? Jobs, string? Cluster);
@@ -49,6 +55,7 @@ internal sealed record ProgramVersion(string Version, string Runtime);
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
 [JsonSerializable(typeof(SentFile))]
 [JsonSerializable(typeof(VerifiedFile))]
+[JsonSerializable(typeof(ExtendedProof))]
 [JsonSerializable(typeof(SavedBackup))]
 [JsonSerializable(typeof(BurnInReport))]
 [JsonSerializable(typeof(CreatedCertificate))]
