@@ -83,37 +83,34 @@ public sealed partial class RecipeTests : IDisposable
     public async Task The_proof_of_an_archive_grows_while_its_chain_runs_and_is_checked_without_a_node()
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
-        string prove = FindBlock("elapsed-time.md", "--partial");
-        string start = FindBlock("elapsed-time.md", "jobnode enqueue");
+        string start = FindBlock("elapsed-time.md", "sha512sum {}");
+        string nightly = FindBlock("elapsed-time.md", "* * *").TrimEnd()
+            .Replace("0 3 * * * cd /srv/archive", "cd .").Replace("/usr/local/bin/", "");
         await RunAsync(cluster, $"""
             mkdir disk && ln -s disk photos
-            {Refused(start, "has no files")}
+            if bash -c '{start}'; then exit 1; fi
             echo sunset >photos/1.jpg && echo harbor >photos/2.jpg
             ln -s unmounted photos/2020
             {Refused(start, "photos/2020")}
+            test ! -e archive.sums
             rm photos/2020
             nohup bash -c '{start}' >nohup.out 2>&1
-            id=$(cat archive.id)
-            bash -c '{start}'
-            mkdir moved && cp archive.* moved && ln -s ../disk moved/photos
-            tac archive.sums >moved/archive.sums
-            (cd moved && bash -c '{start}' && cmp archive.id ../archive.id)
-            tac archive.sums | cmp - moved/archive.sums
             touch photos/3.jpg
-            {Refused(start, "archive.sums")}
-            test "$id" = "$(cat archive.id)"
-            nohup {prove.TrimEnd()} >nohup.out 2>&1
-            ! jobnode proof "$(cat archive.id)" 2>refusal && grep -q -- --partial refusal || exit 1
+            bash -c '{start}'
+            mkdir changed && cp archive.proof changed && tac archive.sums >changed/archive.sums
+            (cd changed; {Refused(nightly, "does not begin at archive.sums")})
             """);
         cluster.Kill(cluster.Leader);
 
         // Pausing the chain saves its progress, and keeps the check short.
         string output = await RunAsync(cluster, $"""
-            until jobnode jobs --json "$(cat archive.id)" | grep -Eq '"iterationsDone":[0-9][0-9]'; do sleep 0.05; done
-            jobnode pause "$(cat archive.id)"
-            until {prove.TrimEnd()} && [ "$(wc -l <archive.proof)" -gt 2 ]; do sleep 0.1; done
+            until jobnode jobs --json | grep -Eq '"iterationsDone":[0-9][0-9]'; do sleep 0.05; done
+            {nightly}
+            jobnode pause --state pending
+            until {Refused(nightly, "is paused")}; [ "$(wc -l <archive.proof)" -gt 2 ]; do sleep 0.1; done
+            test "$(jobnode jobs --json | grep -o extend-from- | wc -l)" = 1
             export JOBNODE_NODE=127.0.0.1:{FreePorts.Take(1)[0]}
-            {Refused(prove, "127.0.0.1")}
+            {Refused(nightly, "127.0.0.1")}
             {FindBlock("elapsed-time.md", "jobnode verify")}
             python3 '{Repository.PathOf("examples/verify.py")}' archive.sums archive.proof
             jobnode verify archive.sums archive.proof --iterations 1e18 || echo "exit code $?"
@@ -151,10 +148,9 @@ public sealed partial class RecipeTests : IDisposable
     private static string Refused(string block, string message) =>
         $"if bash -c '{block}' 2>refusal || ! grep -q '{message}' refusal; then cat refusal; exit 1; fi";
 
-    /// <summary>Leaves the date out of file names, since a test may run at midnight.</summary>
     private static string FindBlock(string page, string text) => Blocks()
         .Matches(File.ReadAllText(Repository.PathOf($"docs/{page}")))
-        .Select(block => block.Groups["code"].Value.Replace("-$(date +%F)", ""))
+        .Select(block => block.Groups["code"].Value)
         .First(code => code.Contains(text));
 
     [GeneratedRegex(@"^```sh\n(?<code>(.*\n)*?)```", RegexOptions.Multiline | RegexOptions.ExplicitCapture)]
