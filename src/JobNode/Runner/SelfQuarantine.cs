@@ -1,6 +1,5 @@
 using JobNode.Forwarding;
 using JobNode.Protocol;
-using JobNode.Raft.Proposing;
 using JobNode.Storage;
 
 namespace JobNode.Runner;

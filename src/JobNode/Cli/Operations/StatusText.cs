@@ -386,7 +386,7 @@ internal static class StatusText
         }
 
         int filled = (int)(job.Progress * BarWidth);
-        return $"{new string('#', filled)}{new string('.', BarWidth - filled)} {HumanFormat.Percent(job.Progress),6}";
+        return $"{new string('#', filled)}{new string('.', BarWidth - filled)} {ChainProgress.Abbreviate(job),6}";
     }
 
     private static string DescribeTimeLeft(JobView job, bool isSummary)

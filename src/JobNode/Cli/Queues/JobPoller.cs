@@ -5,7 +5,6 @@ using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Client.Http;
-using JobNode.Settings.Text;
 using Spectre.Console;
 
 namespace JobNode.Cli.Queues;
@@ -83,7 +82,7 @@ internal sealed class JobPoller(
         }
 
         string state = view.Paused ? JobStates.Paused : view.State;
-        return $"job {id} is not finished yet: it is {state}, at {HumanFormat.Percent(view.Progress)}.";
+        return $"job {id} is not finished yet: it is {state}, at {ChainProgress.Abbreviate(view)}.";
     }
 
     /// <returns>Whether the wait has timed out. That round reads every job, so that no finished one is missed.</returns>
