@@ -50,6 +50,19 @@ public sealed class OtherMachineTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_new_host_name_supersedes_a_run_whose_jobs_were_all_cancelled()
+    {
+        string mistaken = await BeginAsync("first", files: 1);
+        EnqueuedJob job = (await _cluster.SendAsync(Token, $"PUT /enqueue?iterations=1e15&{mistaken}&name=a", "a"))
+            .Read(ApiJson.Default.EnqueuedJob);
+        await FinishAsync(mistaken);
+        await _cluster.SendAsync(Token, $"DELETE /jobs/{job.Id}");
+
+        Assert.Null((await RunAsync("second", "a")).Warning);
+        Assert.Equal("a", await NamesAsync());
+    }
+
+    [Fact]
     public async Task Replacing_covers_every_machine()
     {
         await RunAsync("north", "ab");

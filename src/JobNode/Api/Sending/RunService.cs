@@ -67,7 +67,7 @@ internal sealed class RunService(ReplicatedJobs jobs, CommandRouter router, Send
         if (FindRun(sender) is { HasEnded: false, HasSentAll: true } own)
         {
             ofOtherMachines = jobs.Read(tables => tables.Runs.EarlierThan(own))
-                .FindAll(older => older.IsFromOtherMachineThan(own));
+                .FindAll(older => older.IsFromOtherMachineThan(own) && !older.IsCancelled);
             sending = await displaced.FindBesideAsync(jobs, own, http.RequestAborted);
         }
 

@@ -14,7 +14,7 @@ namespace JobNode.Api.Sending;
 /// </summary>
 /// <remarks>
 /// <para>The same path on another machine is another folder. But a container gets a new host name each time, so a run that has
-/// a file in common with this one counts as this machine's.</para>
+/// a file in common with this one counts as this machine's. So does a cancelled one, which has no result to lose.</para>
 /// <para>Sending DIR/* again should replace the earlier list. But if DIR is an inbox, whose files are sent by name and then moved
 /// away, each run should add to it. Shell expansion makes both look alike, but only the runs of the former have file names in
 /// common. Comparing names visits every job, so the leader does it, a page at a time.</para>
@@ -68,7 +68,7 @@ internal static class UnrelatedRuns
         Run run = tables.Runs[slot];
         ILookup<bool, Run> byIsOther = tables.Runs.EarlierThan(run)
             .Where(older => older.Successor != run.Number && !HasFirstFileOf(older))
-            .ToLookup(older => older.IsFromOtherMachineThan(run));
+            .ToLookup(older => older.IsFromOtherMachineThan(run) && !older.IsCancelled);
         return ([.. byIsOther[true]], [.. byIsOther[false]]);
 
         // Whether the older run's first file now belongs to this run. It is looked up by key, which works even if all jobs of the

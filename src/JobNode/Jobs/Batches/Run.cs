@@ -94,6 +94,9 @@ internal readonly record struct Run : ITableItem
     /// <summary>Whether one of its jobs was cancelled or has expired. A job that another run took over is not lost.</summary>
     public bool HasLostJobs => Jobs[JobState.Cancelled] + Evicted.Count > 0;
 
+    /// <summary>Whether it has jobs, and all are cancelled.</summary>
+    public bool IsCancelled => Jobs.Retained > 0 && Jobs[JobState.Cancelled] == Jobs.Retained;
+
     /// <summary>Whether it has a field that older versions would ignore.</summary>
     public bool NeedsCurrentProtocol => Protocol != 0 || Successor != 0 || IsReplaced;
 
