@@ -68,6 +68,7 @@ public sealed class FileListTests(SharedNode node) : IClassFixture<SharedNode>
     [InlineData(" ~ --null", "--null needs --files-from")]
     [InlineData(" --files-from ~/gone", "/gone does not exist")]
     [InlineData(" --files-from ~", "is a directory")]
+    [InlineData(" --files-from /dev/null", "no files")]
     [InlineData(" - --files-from -", "can be read only once")]
     public async Task A_wrong_command_line_is_a_usage_error(string flags, string cause)
     {
@@ -91,6 +92,15 @@ public sealed class FileListTests(SharedNode node) : IClassFixture<SharedNode>
         Save("~\n~/0\n~/1\n");
         CliRun run = await SendAsync($"{_folder}/3 --exclude 1 --wait");
         Assert.Equal(SumsOf($"{_folder}/3", $"{_folder}/0", $"{_folder}/2"), run.Output);
+    }
+
+    [Fact]
+    public async Task A_listed_file_in_an_excluded_folder_is_left_out()
+    {
+        Directory.CreateDirectory($"{_folder}/.git/refs");
+        await File.WriteAllTextAsync($"{_folder}/.git/refs/main", "");
+        Save("~/.git/refs/main\n~/0\n");
+        Assert.Equal(new CliRun(0, SumsOf($"{_folder}/0"), "", null), await SendAsync("--exclude .git --wait"));
     }
 
     [Fact]

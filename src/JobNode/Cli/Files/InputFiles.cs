@@ -90,9 +90,6 @@ internal sealed class InputFiles
         List<InputRoot> roots = ToPaths(arguments).ConvertAll(path => AddRoot(path, list: null));
         string? listIdentity = list is null ? null : AddList(list, roots);
         HasList = list is not null;
-        Source = listIdentity is not null && arguments.Length == 0
-            ? new InputSource(listIdentity)
-            : new InputSource(roots, file => IsOutput(file) || IsOwnProof(file) || file.Identity == _proofDirectory);
         DescribeProofs();
         if (_links > MaxNamedLinks)
         {
@@ -105,6 +102,10 @@ internal sealed class InputFiles
         {
             throw new CliException(ExitCode.Usage, string.Join(' ', Skipped.Take(1).Prepend("there are no files to send.")));
         }
+
+        Source = listIdentity is not null && arguments.Length == 0
+            ? new InputSource(listIdentity)
+            : new InputSource(roots, file => IsOutput(file) || IsOwnProof(file) || file.Identity == _proofDirectory);
 
         // A single file or directory cannot lead to a file twice.
         bool hasNoRepeats = HasList || roots is [{ Identity: not null }];
@@ -223,7 +224,7 @@ internal sealed class InputFiles
     {
         byte[] listPath = Encoding.UTF8.GetBytes(list.Path);
         bool isSaved = StatAndClaim(listPath).Type == FileType.Regular && listPath is not [(byte)'-'];
-        roots.AddRange(list.ReadPaths().Select(path => AddRoot(path, list)));
+        roots.AddRange(list.ReadPaths().Where(path => !IsInExcludedDirectory(path)).Select(path => AddRoot(path, list)));
 
         // 'find' prints a directory, and then its files.
         HashSet<UInt128> known = [];
@@ -321,6 +322,20 @@ internal sealed class InputFiles
         {
             Errors.Add($"{directory.Name} cannot be read: {error.Message}.");
         }
+    }
+
+    /// <summary>'find' lists the files of a directory that a recursion would not have entered.</summary>
+    private bool IsInExcludedDirectory(byte[] path)
+    {
+        for (int end = 1; end < path.Length && _excludes.Length > 0; end++)
+        {
+            if (path[end] == '/' && IsExcluded(StoredName.Escape(path[..end])))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     private bool IsExcluded(string path)
