@@ -28,7 +28,7 @@ internal static partial class ReferenceCommands
         ("NO_COLOR", "Disables colors on a terminal."),
         ("TZ", "The time zone of the times that commands print. Defaults to that of `/etc/localtime`."),
         ("OTEL_EXPORTER_OTLP_ENDPOINT", "If set, a node also exports metrics and traces to this OTLP collector. Without a "
-            + "scheme, gRPC uses TLS except on loopback, and HTTP is plain."),
+            + "scheme, gRPC and port 443 use TLS except on loopback, and other HTTP is plain."),
         ("OTEL_EXPORTER_OTLP_INSECURE", "`true` switches off TLS for a gRPC collector whose address has no scheme."),
         ("OTEL_EXPORTER_OTLP_CERTIFICATE", "A PEM file with the collector's CA."),
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "`grpc` or `http/protobuf`. Defaults to gRPC on port 4317, and to HTTP on any other."),

@@ -80,15 +80,17 @@ public sealed class OtlpHandlerTests : IDisposable
     }
 
     [Theory]
-    [InlineData("http/protobuf")]
-    [InlineData("grpc")]
-    public async Task A_node_that_stops_does_not_retry_a_collector_that_hangs_up(string protocol)
+    [InlineData("http/protobuf", "gone")]
+    [InlineData("grpc", "gone")]
+    [InlineData("http/protobuf", "overloaded")]
+    [InlineData("grpc", "overloaded")]
+    public async Task A_node_that_stops_does_not_retry(string protocol, string key)
     {
         await using WebApplication collector = await StartAsync(port => UseTls(port, ClientCertificateMode.NoCertificate));
         _lifetime.StopApplication();
 
         long dropped = ExportTwice(
-            collector, $"_PROTOCOL={protocol} _HEADERS=key=gone _CERTIFICATE={_certificates.PathOf("ca.pem")}");
+            collector, $"_PROTOCOL={protocol} _HEADERS=key={key} _CERTIFICATE={_certificates.PathOf("ca.pem")}");
 
         Assert.Equal((2, 2), (_received.Count, dropped));
     }

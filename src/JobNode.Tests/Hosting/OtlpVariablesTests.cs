@@ -52,6 +52,8 @@ public sealed class OtlpVariablesTests
     [InlineData("_ENDPOINT=collector:4317 _METRICS_INSECURE=true", "http://collector:4317/")]
     [InlineData("_ENDPOINT=all:4317 _METRICS_ENDPOINT=http://collector:4317", "http://collector:4317/")]
     [InlineData("_ENDPOINT=collector:4318 _TRACES_PROTOCOL=grpc", "http://collector:4318/")]
+    [InlineData("_ENDPOINT=vendor:443/otlp/", "https://vendor/otlp/v1/metrics")]
+    [InlineData("_ENDPOINT=all _METRICS_ENDPOINT=vendor:443/own", "https://vendor/own")]
     [InlineData("_ENDPOINT=localhost:4317", "http://localhost:4317/")]
     [InlineData("_ENDPOINT=127.0.0.2:4317", "http://127.0.0.2:4317/")]
     [InlineData("_ENDPOINT=[::1]:4317", "http://[::1]:4317/")]

@@ -68,8 +68,14 @@ internal sealed partial class OtlpHandler(
         try
         {
             HttpResponseMessage response = await client.SendAsync(copy, cancellationToken);
-            RecordResult(request, body, FindFailure(response));
-            return response;
+            string? failure = FindFailure(response);
+            RecordResult(request, body, failure);
+            if (failure is null || !stopping.IsCancellationRequested)
+            {
+                return response;
+            }
+
+            response.Dispose();
         }
         catch (Exception error) when (error is HttpRequestException or OperationCanceledException)
         {
@@ -80,14 +86,14 @@ internal sealed partial class OtlpHandler(
                     "the TLS handshake failed. Set OTEL_EXPORTER_OTLP_CERTIFICATE to its CA, or use http:// if it has no TLS",
                 _ => error.Message,
             });
-            if (stopping.IsCancellationRequested)
+            if (!stopping.IsCancellationRequested)
             {
-                // The library would retry after an exception, and delay the stop by five seconds for each signal.
-                return new HttpResponseMessage(HttpStatusCode.Gone);
+                throw;
             }
-
-            throw;
         }
+
+        // After any other answer, the library might retry, and delay the stop by five seconds for each signal.
+        return new HttpResponseMessage(HttpStatusCode.Gone);
     }
 
     protected override void Dispose(bool disposing)

@@ -21,6 +21,7 @@ internal sealed partial class OtlpVariables
     private const string SdkDisabled = "OTEL_SDK_DISABLED";
     private const string Retry = "OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY";
     private const int GrpcPort = 4317;
+    private const int HttpsPort = 443;
 
     private readonly Dictionary<string, string> _values;
 
@@ -77,14 +78,17 @@ internal sealed partial class OtlpVariables
             _ => options.Endpoint.Port == GrpcPort ? OtlpExportProtocol.Grpc : OtlpExportProtocol.HttpProtobuf,
         };
 
-        // OTLP gives a gRPC address without a scheme TLS, unless it is declared insecure.
-        if (options.Protocol == OtlpExportProtocol.Grpc
+        // OTLP gives a gRPC address without a scheme TLS, unless it is declared insecure. On the port of HTTPS, a plain
+        // request could only give its key away.
+        bool isGrpc = options.Protocol == OtlpExportProtocol.Grpc;
+        if ((isGrpc || options.Endpoint.Port == HttpsPort)
             && FindEffective(signal, "ENDPOINT") is { } address
             && !HasScheme(address)
             && !options.Endpoint.IsLoopback
             && FindEffective(signal, "INSECURE") != "true")
         {
-            options.Endpoint = new Uri($"https://{address}");
+            bool isWhole = isGrpc || Find(signal, "ENDPOINT") is not null;
+            options.Endpoint = new Uri(isWhole ? $"https://{address}" : $"https://{address.TrimEnd('/')}/v1/{signal}");
         }
     }
 
