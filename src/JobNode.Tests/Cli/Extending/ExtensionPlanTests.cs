@@ -5,6 +5,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli.Extending;
 
@@ -203,6 +204,7 @@ public sealed class ExtensionPlanTests
 
     /// <summary>The state machine thins the job's own proof, so the two may share no point but the job's first.</summary>
     [Theory]
+    [SystemTest]
     [InlineData(1, 0)]
     [InlineData(2, 0.02)]
     [InlineData(3, 0.5)]
