@@ -21,8 +21,8 @@ public sealed class ObserverLoopTests
     private static readonly string[] Essential =
     [
         "ClockCorrection", "ClusterJoiner", "ClusterMonitor", "CommitProber", "ConfigSync", "LeaderConfig", "LeaderServiceHost",
-        "RaftStartup", "Rejoiner", "Replicator", "RetentionSweeper", "RunnerService", "SchedulerService", "SenderLeases",
-        "VoterReconciler", "Watchdog",
+        "RaftStartup", "Rejoiner", "Replicator", "RetentionSweeper", "RunnerService", "SchedulerService", "SelfQuarantine",
+        "SenderLeases", "VoterReconciler", "Watchdog",
     ];
 
     /// <summary>This only advises too, but it sets its own pace, and has its own log event for a failure.</summary>

@@ -171,7 +171,9 @@ public sealed class OutputFlagTests : IDisposable
         Needs.Unix();
         await File.WriteAllTextAsync(Output, ProofOf(saved));
         File.SetUnixFileMode(Output, Private);
-        await using FakeNode node = await FakeNode.StartAsync(_ => ProofOf(sent));
+        await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Path == $"/jobs/{FakeNode.NewId}"
+            ? $$"""{"id":"{{FakeNode.NewId}}","state":"running","iterations":9,"iterationsDone":1,"progress":0}"""
+            : ProofOf(sent));
 
         CliRun run = await node.RunAsync($"proof {FakeNode.NewId} --partial -o {Output}");
 
