@@ -23,13 +23,6 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     /// <summary>The waiting chains that are not urgent, by <see cref="HashFunction.Index"/>.</summary>
     private readonly WaitingChains[] _waiting = [.. FunctionShares.Equal.Select(share => new WaitingChains { Share = share })];
 
-    /// <summary>By <see cref="HashFunction.Index"/>.</summary>
-    private readonly WaitingChecks[] _checks = [.. HashFunction.All.Select(_ => new WaitingChecks(threads))];
-
-    /// <summary>This is signaled when a check has failed.</summary>
-    private readonly Channel<bool> _miscalculated = Channel.CreateBounded<bool>(
-        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
-
     /// <summary>Each thread's <see cref="Lanes"/>, as of its last exchange.</summary>
     private readonly (HashFunction? Function, int Active, int Busy)[] _threads = new (HashFunction?, int, int)[threads];
 
@@ -55,8 +48,17 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
         }
     }
 
-    /// <summary>Has an item once two computations of a piece have differed. The chain repeats its unconfirmed work.</summary>
-    public ChannelReader<bool> Miscalculations => _miscalculated.Reader;
+    /// <inheritdoc cref="Checks.Miscalculations"/>
+    public ChannelReader<bool> Miscalculations
+    {
+        get
+        {
+            lock (Gate)
+            {
+                return Checks.Miscalculations;
+            }
+        }
+    }
 
     protected bool HasWaiting => _waitingCount > 0;
 
@@ -65,6 +67,9 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     /// which would cost 3% of the CPU time of a tiny job.
     /// </summary>
     protected AutoResetEvent[] WakeEvents { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
+
+    /// <summary>It is created on first use, so read it only under the lock.</summary>
+    private Checks Checks => field ??= new Checks(_threads.Length, isIdle: thread => _threads[thread].Active == 0, IsNarrow);
 
     public override void SetShares(IReadOnlyList<double> shares)
     {
@@ -121,7 +126,8 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             lanes.Work = default;
             if (lanes.IsChecking)
             {
-                CompareEnded(lanes);
+                Checks.CompareEnded(lanes).ForEach(Settle);
+                Flush();
             }
             else
             {
@@ -130,7 +136,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
 
             Charge(lanes);
-            if (FindChecks(thread, lanes) is { } function)
+            if (Checks.FindDue(thread, lanes) is { } function)
             {
                 TakeChecks(thread, lanes, function);
             }
@@ -190,62 +196,13 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
         }
 
-        foreach (WaitingChecks checks in _checks)
+        if (Checks.FindIdleThread() is { } checker)
         {
-            if (FindIdleChecker(checks) is { } thread)
-            {
-                WakeEvents[thread].Set();
-            }
+            WakeEvents[checker].Set();
         }
     }
 
     private bool IsNarrow(int thread) => thread == NarrowThread && _urgent.Function is not null;
-
-    /// <summary>A thread checks its own pieces only if no other can. The narrow thread checks none.</summary>
-    private int? ExceptOwn(int thread) => _threads.Length > (IsNarrow(NarrowThread) ? 2 : 1) ? thread : null;
-
-    private bool HasChecksFor(int thread, WaitingChecks checks) => !IsNarrow(thread) && checks.HasBatch(ExceptOwn(thread));
-
-    private int? FindIdleChecker(WaitingChecks checks)
-    {
-        for (int thread = 0; thread < _threads.Length && checks.Count > 0; thread++)
-        {
-            if (_threads[thread].Active == 0 && HasChecksFor(thread, checks))
-            {
-                return thread;
-            }
-        }
-
-        return null;
-    }
-
-    /// <summary>
-    /// Returns the function whose checks a thread should take now, or null. Checks come before all other work, so they keep up
-    /// with an urgent chain too. They cannot starve that work, since only it produces them.
-    /// </summary>
-    private HashFunction? FindChecks(int thread, Lanes lanes)
-    {
-        if (lanes is { IsChecking: true, Active: > 0 })
-        {
-            return HasChecksFor(thread, _checks[lanes.Function.Index]) ? lanes.Function : null;
-        }
-
-        for (int i = 0; i < _checks.Length; i++)
-        {
-            // The functions take turns.
-            int index = (lanes.Function.Index + 1 + i) % _checks.Length;
-            if (HasChecksFor(thread, _checks[index]) && (lanes.Active == 0 || MustInterrupt(lanes, _checks[index])))
-            {
-                return HashFunction.All[index];
-            }
-        }
-
-        return null;
-    }
-
-    /// <summary>A busy thread finishes its turn first, and leaves the checks to an idle one.</summary>
-    private bool MustInterrupt(Lanes lanes, WaitingChecks checks) =>
-        lanes.HasHadTurn(SchedulingPolicy.LaneSlice) && FindIdleChecker(checks) is null;
 
     /// <summary>The thread's own chains take turns on the other threads meanwhile, so all chains share the cost.</summary>
     private void TakeChecks(int thread, Lanes lanes, HashFunction function)
@@ -257,33 +214,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             lanes.SwitchTo(function, isChecking: true);
         }
 
-        _checks[function.Index].Fill(lanes, ExceptOwn(thread));
-    }
-
-    private void CompareEnded(Lanes lanes)
-    {
-        foreach (Check check in lanes.Ended.Cast<Check>())
-        {
-            if (!check.Owner.Unconfirmed!.Compare(check))
-            {
-                _miscalculated.Writer.TryWrite(true);
-            }
-        }
-
-        foreach (Check check in lanes.Ended.Cast<Check>())
-        {
-            UnconfirmedWork work = check.Owner.Unconfirmed!;
-            work.Confirm();
-            if (work is { IsParked: true, HasChecks: false })
-            {
-                work.IsParked = false;
-                _checks[check.Function.Index].Parked--;
-                Settle(check.Owner);
-            }
-        }
-
-        lanes.Ended.Clear();
-        Flush();
+        Checks.Fill(thread, lanes);
     }
 
     private void PublishRunning(int thread, Lanes lanes)
@@ -298,18 +229,8 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
             else if (chain.Unconfirmed is { HasWholePiece: true })
             {
-                Cut(thread, lanes, chain);
+                Checks.Cut(thread, lanes, chain);
             }
-        }
-    }
-
-    private void Cut(int thread, Lanes lanes, Chain chain)
-    {
-        if (chain.Unconfirmed?.Cut() is { } check)
-        {
-            WaitingChecks checks = _checks[chain.Function.Index];
-            checks.BatchSize = lanes.Kernel.Lanes;
-            checks.Add(check, thread);
         }
     }
 
@@ -482,7 +403,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
 
     private void OnLeftLane(int thread, Lanes lanes, Chain chain)
     {
-        Cut(thread, lanes, chain);
+        Checks.Cut(thread, lanes, chain);
         Settle(chain);
     }
 
@@ -493,8 +414,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
         {
             if (work.HasChecks)
             {
-                work.IsParked = true;
-                _checks[chain.Function.Index].Parked++;
+                Checks.Park(chain);
                 return;
             }
 

@@ -1,3 +1,6 @@
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Client.Api;
 using JobNode.Hashing.Chains;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
@@ -171,8 +174,9 @@ public sealed class OutputFlagTests : IDisposable
         Needs.Unix();
         await File.WriteAllTextAsync(Output, ProofOf(saved));
         File.SetUnixFileMode(Output, Private);
+        var job = new JobView(FakeNode.NewId, JobStates.Running, 9, 1, 0, null, 0, "", null, null);
         await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Path == $"/jobs/{FakeNode.NewId}"
-            ? $$"""{"id":"{{FakeNode.NewId}}","state":"running","iterations":9,"iterationsDone":1,"progress":0}"""
+            ? JsonSerializer.Serialize(job, ApiJson.Default.JobView)
             : ProofOf(sent));
 
         CliRun run = await node.RunAsync($"proof {FakeNode.NewId} --partial -o {Output}");
