@@ -329,7 +329,7 @@ internal sealed class InputFiles
     {
         for (int end = 1; end < path.Length && _excludes.Length > 0; end++)
         {
-            if (path[end] == '/' && IsExcluded(StoredName.Escape(path[..end])))
+            if (path[end] == '/' && IsExcluded(StoredName.Escape(path.AsSpan(0, end))))
             {
                 return true;
             }
