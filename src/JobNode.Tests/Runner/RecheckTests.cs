@@ -117,6 +117,25 @@ public sealed class RecheckTests
         Assert.InRange(progress[0].Done / perLane, 0.95, 1);
     }
 
+    /// <summary>The kernel of SHA-256 has one lane here, so the checks of one chain would fill a thread.</summary>
+    [Theory]
+    [InlineData(Endless, 1)]
+    [InlineData(5, 3_000)]
+    public void The_checks_of_an_urgent_chain_leave_other_jobs_a_third_of_the_thread(ulong iterations, int jobs)
+    {
+        var runner = new SteppedRunner(threads: 2);
+        int calls = 0;
+        runner.OnCall = (thread, lanes, _) => calls += thread == 1 && !lanes.IsChecking ? 1 : 0;
+        runner.Queue.SetUrgent([RandomCommands.Number(1)]);
+        runner.Queue.Add([Job(1, hash: HashKind.Sha256)]);
+        runner.Run(10);
+        runner.Queue.Add(Enumerable.Range(2, jobs).Select(id => Job(id, iterations, HashKind.Sha256, isRechecked: false)));
+        runner.Run(3_000);
+
+        Assert.InRange(calls, 900, 1_200);
+        Assert.InRange(runner.Queue.TakeProgress()[0].Done / (3_000.0 * SteppedRunner.StepsPerCall), 0.6, 0.7);
+    }
+
     private static ChainState Job(int id, ulong iterations = Endless, HashKind hash = HashKind.Sha512, bool isRechecked = true)
     {
         Digest512 digest = default;

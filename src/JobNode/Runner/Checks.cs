@@ -5,14 +5,17 @@ using JobNode.Scheduler;
 namespace JobNode.Runner;
 
 /// <summary>
-/// Decides which hash thread computes the <see cref="Check"/>s of rechecked chains, and when. They come before all other work, so
-/// they keep up with an urgent chain too. They cannot starve that work, since only it produces them. Not thread-safe.
+/// Decides which hash thread computes the <see cref="Check"/>s of rechecked chains, and when. They come before the thread's own
+/// chains, so they keep up with an urgent chain too, but leave those a third of the time. Not thread-safe.
 /// </summary>
 /// <param name="threads">The number of hash threads.</param>
 /// <param name="isIdle">Whether a thread's lanes are empty.</param>
 /// <param name="isNarrow">Whether a thread is reserved for <see cref="UrgentChains"/>. It computes no checks.</param>
 internal sealed class Checks(int threads, Func<int, bool> isIdle, Func<int, bool> isNarrow)
 {
+    /// <summary>A narrow thread may produce pieces as fast as another checks them, so a pass must end by itself.</summary>
+    private static readonly TimeSpan MaxPass = 2 * SchedulingPolicy.LaneSlice;
+
     /// <summary>By <see cref="HashFunction.Index"/>.</summary>
     private readonly WaitingChecks[] _waiting = [.. HashFunction.All.Select(_ => new WaitingChecks(threads))];
 
@@ -41,18 +44,24 @@ internal sealed class Checks(int threads, Func<int, bool> isIdle, Func<int, bool
     }
 
     /// <summary>Returns the function whose checks a thread should take now, or null.</summary>
-    public HashFunction? FindDue(int thread, Lanes lanes)
+    public HashFunction? FindDue(int thread, Lanes lanes, bool areChainsWaiting)
     {
+        if (areChainsWaiting && lanes.IsChecking && lanes.Slice >= MaxPass)
+        {
+            return null;
+        }
+
         if (lanes is { IsChecking: true, Active: > 0 })
         {
             return HasBatchFor(thread, _waiting[lanes.Function.Index]) ? lanes.Function : null;
         }
 
+        bool isFree = lanes.Active == 0 && (lanes.IsChecking || !areChainsWaiting);
         for (int i = 0; i < _waiting.Length; i++)
         {
             // The functions take turns.
             int index = (lanes.Function.Index + 1 + i) % _waiting.Length;
-            if (HasBatchFor(thread, _waiting[index]) && (lanes.Active == 0 || MustInterrupt(lanes, _waiting[index])))
+            if (HasBatchFor(thread, _waiting[index]) && (isFree || MustInterrupt(lanes, _waiting[index])))
             {
                 return HashFunction.All[index];
             }

@@ -32,7 +32,7 @@ internal sealed class Lanes(params ChainLanes[] kernels)
 
     public ChainLanes Kernel => kernels[Function.Index];
 
-    /// <summary>The time spent hashing since the last <see cref="SwitchTo"/>.</summary>
+    /// <summary>The time spent hashing since the last <see cref="SwitchTo"/>. Checks of both functions share one.</summary>
     public TimeSpan Slice { get; private set; }
 
     /// <summary>The time spent hashing since the caller last reset it.</summary>
@@ -58,8 +58,8 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     {
         Invariant.That(Active == 0, "only empty lanes change their function");
         Function = function;
+        Slice = isChecking && IsChecking ? Slice : TimeSpan.Zero;
         IsChecking = isChecking;
-        Slice = TimeSpan.Zero;
     }
 
     public void Take(Chain chain)

@@ -136,7 +136,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
 
             Charge(lanes);
-            if (Checks.FindDue(thread, lanes) is { } function)
+            if (Checks.FindDue(thread, lanes, HasWaiting) is { } function)
             {
                 TakeChecks(thread, lanes, function);
             }
