@@ -36,6 +36,9 @@ internal static class LogProtocol
     /// <summary>Job.continues, Command.expire_sparing_chains and Command.bury_sparing_chains.</summary>
     public const uint CancelledChains = 19;
 
+    /// <summary>ChainState.is_rechecked, which only runners read.</summary>
+    public const uint Rechecks = 19;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 

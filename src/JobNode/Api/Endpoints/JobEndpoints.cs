@@ -16,6 +16,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Raft.Proposing;
 using JobNode.Scheduler;
@@ -367,6 +368,9 @@ internal static class JobEndpoints
         double? secondsToStart = running is null ? estimate.SecondsToStart : null;
         string? node = running?.Node.ApiAddress;
         string? nodeName = running?.Node.Name;
+
+        // An older node ignores the request to recheck.
+        isRechecked &= running is not { Node.Protocol: < LogProtocol.Rechecks };
         ulong earlier = job.HasProof ? Continuation.ParseOffset(label.Name) ?? 0 : 0;
 
         return new JobView(

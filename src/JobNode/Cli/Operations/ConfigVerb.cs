@@ -52,7 +52,8 @@ internal static class ConfigVerb
             List<SettingView> all =
                 await parsed.RetryAsync(
                     () => api.GetAsync("/config", ApiJson.Default.ListSettingView, cancellation), cancellation);
-            SettingView found = all.Single(setting => setting.Name == flag);
+            SettingView found = all.Find(setting => setting.Name == flag)
+                ?? throw new CliException($"the leader is too old to have the setting {flag}. Upgrade the cluster.");
             await parsed.Out.WriteLineAsync(
                 parsed.AsJson ? JsonSerializer.Serialize(found, ApiJson.Default.SettingView) : found.Value,
                 CancellationToken.None);
