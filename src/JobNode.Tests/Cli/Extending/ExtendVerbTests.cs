@@ -184,6 +184,34 @@ public sealed class ExtendVerbTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_job_that_is_not_rechecked_lends_no_points_to_an_endless_chain()
+    {
+        await StartAsync();
+        await RunAsync($"enqueue {Input} --iterations 5e11 --proof");
+        await CheckpointAsync(await FindUnfinishedAsync(), done: 100, DigestAt(7));
+        await ExtendAsync();
+
+        Assert.Equal((ProofOf(1), "extend-from-0"), (ReadProof(), (await ListAsync())[^1].Name));
+    }
+
+    [Fact]
+    public async Task A_chain_that_waits_behind_other_jobs_is_a_failure()
+    {
+        await StartAsync(threads: 1);
+        for (int job = 0; job < 20; job++)
+        {
+            await Cluster.EnqueueAsync(0, iterations: 1_000_000_000);
+        }
+
+        string id = (await RunAsync($"enqueue {Input} --iterations 1e18 --proof")).Output.Trim();
+        await File.WriteAllTextAsync(Proof, ProofOf(1));
+        CliRun run = await ExtendAsync();
+
+        Assert.Equal(1, run.Code);
+        Assert.Contains($"waits behind other jobs. Run: jobnode prioritize {id} --priority 9", run.Errors);
+    }
+
+    [Fact]
     public async Task Another_token_continues_the_same_job()
     {
         string tokens = Path.Join(_directory, "tokens");

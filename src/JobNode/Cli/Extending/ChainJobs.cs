@@ -8,6 +8,8 @@ using JobNode.Client.Api;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
+using JobNode.Scheduler;
+using JobNode.Settings;
 
 namespace JobNode.Cli.Extending;
 
@@ -22,11 +24,11 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
     public static string BatchOf(ChainProof proof) => $"extend-{proof.Function.Format(proof.Points[0].Digest)[..16]}";
 
     /// <summary>
-    /// Looks among all clients. Only its proof identifies a job that <c>enqueue</c> has sent, so the search widens from the
-    /// chain's batch to the running jobs, and then to all, until a job continues the proof.
+    /// Looks among all clients. Only its proof identifies a job that <c>enqueue</c> has sent, so the search covers the
+    /// chain's batch and the running jobs, and then all others, unless one of those continues the proof.
     /// </summary>
     /// <returns>The jobs, oldest first.</returns>
-    public async Task<ChainJob[]> FindAsync(ChainProof proof, CancellationToken cancellation)
+    public async Task<ChainJob[]> FindAsync(ChainProof proof, ulong total, CancellationToken cancellation)
     {
         List<ChainJob> found = [];
         HashSet<string> seen = [];
@@ -38,7 +40,7 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
             {
                 string from = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
                 JobPage page = await ReadPageAsync($"/jobs?{filter}&limit={PageSize}{from}", cancellation);
-                IEnumerable<JobView> candidates = page.Jobs.Where(job => IsCandidate(job, proof) && seen.Add(job.Id));
+                IEnumerable<JobView> candidates = page.Jobs.Where(job => IsCandidate(job, proof, total) && seen.Add(job.Id));
                 foreach (JobView[] chunk in candidates.Chunk(ApiClient.MaxConcurrentRequests))
                 {
                     ChainJob?[] jobs = await Task.WhenAll(chunk.Select(job => ReadAsync(job, proof, cancellation)));
@@ -49,7 +51,7 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
             }
             while (cursor is not null);
 
-            if (found.Exists(job => job.Continues(proof)))
+            if (filter != filters[0] && found.Exists(job => job.Continues(proof)))
             {
                 break;
             }
@@ -116,7 +118,7 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
         return offset <= Limits.MaxIterations - job.Iterations ? offset : null;
     }
 
-    private static bool IsCandidate(JobView job, ChainProof proof)
+    private static bool IsCandidate(JobView job, ChainProof proof, ulong total)
     {
         if (!job.Proof || job.Hash != proof.Function.Name)
         {
@@ -124,7 +126,11 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
         }
 
         bool mayMatter = job.State is JobStates.Pending or JobStates.Running || job.IterationsDone >= proof.Iterations;
-        return FindOffset(job, proof) is not null || (mayMatter && job.Iterations >= MinAdoptedIterations);
+
+        // A job that is computed only once must not lend its points to a chain that is rechecked.
+        var recheck = new RecheckRule(RecheckThreshold.Default);
+        bool isSafe = job.Rechecked || recheck.Covers(job.Iterations, proof.Function) || !recheck.Covers(total, proof.Function);
+        return FindOffset(job, proof) is not null || (mayMatter && isSafe && job.Iterations >= MinAdoptedIterations);
     }
 
     private Task<JobPage> ReadPageAsync(string path, CancellationToken cancellation) =>

@@ -8,6 +8,7 @@ using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
+using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 using JobNode.Settings.Text;
 
@@ -84,6 +85,11 @@ internal sealed class ExtendVerb(ParseResult parsed, ApiClient api, ProofFile fi
         if (plan.Runner is { } runner)
         {
             await RequireProgressAsync(runner.View, cancellation);
+            if (plan.Proof.Iterations == before && runner.View is { State: JobStates.Pending, Priority: < Limits.MaxPriority })
+            {
+                throw new CliException($"the chain does not advance, because job {runner.View.Id} waits behind other jobs. Run: "
+                    + $"jobnode prioritize {runner.View.Id} --priority {Limits.MaxPriority}{ConnectionFlags.Repeat(parsed)}");
+            }
         }
     }
 
@@ -92,7 +98,7 @@ internal sealed class ExtendVerb(ParseResult parsed, ApiClient api, ProofFile fi
     {
         for (int round = 0; round < MaxRounds; round++)
         {
-            ChainJob[] jobs = await _jobs.FindAsync(proof, cancellation);
+            ChainJob[] jobs = await _jobs.FindAsync(proof, total, cancellation);
             var plan = ExtensionPlan.Of(proof, jobs, total);
             proof = plan.Proof;
             file.Save(proof);
