@@ -125,15 +125,15 @@ public sealed class RecheckTests
     {
         var runner = new SteppedRunner(threads: 2);
         int calls = 0;
-        runner.OnCall = (thread, lanes, _) => calls += thread == 1 && !lanes.IsChecking ? 1 : 0;
+        runner.OnCall = (_, lanes, _) => calls += lanes.IsChecking || lanes.Chains[0].IsUrgent ? 0 : 1;
         runner.Queue.SetUrgent([RandomCommands.Number(1)]);
         runner.Queue.Add([Job(1, hash: HashKind.Sha256)]);
         runner.Run(10);
         runner.Queue.Add(Enumerable.Range(2, jobs).Select(id => Job(id, iterations, HashKind.Sha256, isRechecked: false)));
         runner.Run(3_000);
 
-        Assert.InRange(calls, 900, 1_200);
-        Assert.InRange(runner.Queue.TakeProgress()[0].Done / (3_000.0 * SteppedRunner.StepsPerCall), 0.6, 0.7);
+        Assert.InRange(calls, 1_000, 2_000);
+        Assert.InRange(runner.Queue.TakeProgress()[0].Done / (3_000.0 * SteppedRunner.StepsPerCall), 0.6, 0.8);
     }
 
     private static ChainState Job(int id, ulong iterations = Endless, HashKind hash = HashKind.Sha512, bool isRechecked = true)

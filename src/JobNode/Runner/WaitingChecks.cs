@@ -7,9 +7,9 @@ namespace JobNode.Runner;
 /// <param name="threads">The number of hash threads.</param>
 internal sealed class WaitingChecks(int threads)
 {
-    /// <summary>By the thread that has computed the piece, with the order of their arrival.</summary>
-    private readonly Queue<(Check Check, long Order)>[] _byThread =
-        [.. Enumerable.Range(0, threads).Select(_ => new Queue<(Check, long)>())];
+    /// <summary>By the thread that has computed the piece. Those of urgent chains come first, and then the oldest.</summary>
+    private readonly PriorityQueue<Check, (bool IsOrdinary, long Order)>[] _byThread =
+        [.. Enumerable.Range(0, threads).Select(_ => new PriorityQueue<Check, (bool, long)>())];
 
     private long _added;
 
@@ -23,7 +23,7 @@ internal sealed class WaitingChecks(int threads)
 
     public void Add(Check check, int thread)
     {
-        _byThread[thread].Enqueue((check, _added++));
+        _byThread[thread].Enqueue(check, (!check.Owner.IsUrgent, _added++));
         Count++;
     }
 
@@ -34,21 +34,22 @@ internal sealed class WaitingChecks(int threads)
         return count > 0 && (count >= BatchSize || Parked > 0);
     }
 
-    /// <summary>Fills free lanes, from the threads whose pieces have waited longest.</summary>
+    /// <summary>Fills free lanes, beginning with the thread that has the first piece.</summary>
     /// <param name="lanes">The caller's lanes.</param>
     /// <param name="except">See <see cref="HasBatch"/>.</param>
     public void Fill(Lanes lanes, int? except)
     {
-        while (lanes.Free > 0 && FindOldest(except) is { } queue)
+        while (lanes.Free > 0 && FindFirst(except) is { } queue)
         {
-            while (lanes.Free > 0 && queue.TryDequeue(out (Check Check, long) next))
+            while (lanes.Free > 0 && queue.TryDequeue(out Check? next, out _))
             {
-                lanes.Take(next.Check);
+                lanes.Take(next);
                 Count--;
             }
         }
     }
 
-    private Queue<(Check Check, long Order)>? FindOldest(int? except) =>
-        _byThread.Where((queue, thread) => queue.Count > 0 && thread != except).MinBy(queue => queue.Peek().Order);
+    private PriorityQueue<Check, (bool IsOrdinary, long Order)>? FindFirst(int? except) => _byThread
+        .Where((queue, thread) => queue.Count > 0 && thread != except)
+        .MinBy(queue => queue.TryPeek(out _, out (bool, long) first) ? first : default);
 }
