@@ -62,6 +62,8 @@ internal sealed record PulledJob(
 /// <param name="LastRun">Present if it lists more of a client's jobs than that client's last finished run sent.</param>
 /// <param name="AwaitingRetry">How many of its results have failed at a consumer, and await another delivery.</param>
 /// <param name="Secret">Whether its jobs belong to a time lock. No pull or list returns their results.</param>
+/// <param name="EndlessIterationsDone">Present if its progress says nothing, because it has an endless chain: the iterations
+/// that its jobs have done.</param>
 internal sealed record BatchView(
     string Name,
     int Pending,
@@ -80,7 +82,8 @@ internal sealed record BatchView(
     long Superseded = 0,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LastRunView? LastRun = null,
     int AwaitingRetry = 0,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Secret = false)
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Secret = false,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] double? EndlessIterationsDone = null)
 {
     /// <summary>All jobs that were ever enqueued into the batch, and are not superseded.</summary>
     public long Total => Pending + Completed + Pulled + Cancelled + Expired;

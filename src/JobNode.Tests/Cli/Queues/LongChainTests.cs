@@ -33,6 +33,14 @@ public sealed class LongChainTests(OneNode node) : IClassFixture<OneNode>, IDisp
         Assert.Equal((0, proof, ""), (continued.Code, continued.Output, continued.Errors));
     }
 
+    [Fact]
+    public async Task The_batch_of_an_endless_chain_shows_its_iterations()
+    {
+        await StartChainAsync(" --batch endless");
+        string row = (await RunAsync("batches")).Output.Split('\n').Single(line => line.Contains("endless"));
+        Assert.Contains(" 5.2T iterations ", row, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("pause", "is paused. To resume it, run: jobnode resume")]
     [InlineData("cancel", "was cancelled")]

@@ -71,7 +71,8 @@ const detailOf = batch => {
     paused > 0 && `${compact(paused)} paused`,
     batch.cancelled > 0 && `${compact(batch.cancelled)} cancelled`,
     unsent > 0 && `${compact(unsent)} not sent`,
-    batch.pending > 0 && batch.senders.length === 0 && `${percentOf(batch)} of all iterations computed`,
+    batch.pending > 0 && batch.senders.length === 0 && (batch.endlessIterationsDone
+      ? `${compact(batch.endlessIterationsDone)} iterations computed` : `${percentOf(batch)} of all iterations computed`),
     describeSenders(batch.senders.filter(sender => !sender.stopped)),
     batch.secret && `The results belong to a time lock. If it was abandoned, run: jobnode cancel --batch ${batch.name}`,
   ].filter(Boolean).join(" · ") || "The downloads list the files in the order sent.";

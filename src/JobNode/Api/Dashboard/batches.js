@@ -20,6 +20,7 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
  * @property {number} pulled
  * @property {number} cancelled
  * @property {number} progress from 0 to 1, by iterations
+ * @property {number} [endlessIterationsDone] present if it has an endless chain, whose progress says nothing
  * @property {number | null} etaSeconds
  * @property {number} paused
  * @property {string | null} client the sender of its latest job

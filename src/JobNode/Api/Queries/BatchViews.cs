@@ -135,7 +135,9 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         int pending = parts.Sum(part => part.View.Pending);
         int paused = parts.Sum(part => part.View.Paused);
         List<SenderView> senders = leases.ToViews(parts.SelectMany(part => part.Senders));
-        double jobProgress = pending == 0 ? 1 : parts.Sum(part => part.Done) / parts.Sum(part => part.Iterations);
+        double done = parts.Sum(part => part.Done);
+        double iterations = parts.Sum(part => part.Iterations);
+        double jobProgress = pending == 0 ? 1 : done / iterations;
         double? etaSeconds = parts.Max(part => part.View.Pending == 0 ? null : eta.OfBatch(part.Key, part.ClientNumber));
         long? lastEnqueuedMs = parts.Max(part => part.LastEnqueuedMs);
         var batch = new BatchView(
@@ -156,7 +158,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             parts.Sum(part => part.View.Superseded),
             parts.Aggregate(default(ListCounts), (sum, part) => sum + part.Counts).ToLastRunView(),
             parts.Sum(part => part.View.AwaitingRetry),
-            Array.Exists(parts, part => part.View.Secret));
+            Array.Exists(parts, part => part.View.Secret),
+            EndlessIterationsDone: pending > 0 && iterations >= Limits.MinEndlessIterations ? done : null);
 
         // Cancelled jobs, and files that are announced but not sent yet, count as not done.
         long expected = Math.Max(1, Math.Max(batch.Total, senders.Sum(sender => sender.Files)));

@@ -83,7 +83,7 @@ internal static class Batches
         string pendingWord = isForScript ? "to do" : "pending";
         List<string> parts =
         [
-            HumanFormat.Percent(batch.Progress),
+            ChainProgress.Abbreviate(batch),
             $"{DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} {completedWord}",
             $"{batch.Completed} to pull",
             $"{batch.Pending} {pendingWord}",

@@ -48,7 +48,7 @@ internal static class BatchesVerb
                 Style.Plain,
                 batch.Name,
                 state,
-                HumanFormat.Percent(batch.Progress),
+                ChainProgress.Abbreviate(batch),
                 $"{Batches.DoneOf(batch)}/{batch.Total}",
                 Terminal.ShortEstimate(batch.EtaSeconds),
                 $"{(batch.Secret ? 0 : batch.Completed)}",

@@ -1,4 +1,5 @@
 using JobNode.Client.Api;
+using JobNode.Jobs.Sharing;
 using JobNode.Settings.Text;
 
 namespace JobNode.Cli.Queues;
@@ -6,12 +7,13 @@ namespace JobNode.Cli.Queues;
 /// <summary>Describes how far a job has come. The dashboard's rows.js does the same.</summary>
 internal static class ChainProgress
 {
-    /// <summary>Decades of the fastest core, so a percentage says nothing.</summary>
-    private const ulong MinEndlessIterations = 100_000_000_000_000_000;
-
     /// <summary>For a table: a percentage, or the iterations of an endless chain.</summary>
     public static string Abbreviate(JobView job) =>
         IsEndless(job) ? HumanFormat.Compact((double)ChainDone(job)) : HumanFormat.Percent(job.Progress);
+
+    /// <inheritdoc cref="Abbreviate(JobView)"/>
+    public static string Abbreviate(BatchView batch) =>
+        batch.EndlessIterationsDone is { } done ? $"{HumanFormat.Compact(done)} iterations" : HumanFormat.Percent(batch.Progress);
 
     public static string Describe(JobView job)
     {
@@ -29,7 +31,7 @@ internal static class ChainProgress
         ? $"{HumanFormat.DurationFloor(seconds)} of a fast core, by {HumanFormat.Count(ChainDone(job), "iteration")}"
         : null;
 
-    private static bool IsEndless(JobView job) => job.Iterations >= MinEndlessIterations;
+    private static bool IsEndless(JobView job) => job.Iterations >= Limits.MinEndlessIterations;
 
     private static UInt128 ChainDone(JobView job) => (UInt128)job.EarlierIterations + job.IterationsDone;
 }

@@ -9,6 +9,9 @@ internal static class Limits
     /// <summary>The longest job takes about 30,000 years at 10 million iterations per second.</summary>
     public const ulong MaxIterations = 10_000_000_000_000_000_000;
 
+    /// <summary>Decades of the fastest core, so a percentage says nothing.</summary>
+    public const ulong MinEndlessIterations = 100_000_000_000_000_000;
+
     /// <summary>The highest priority. The default is 0, the lowest.</summary>
     public const int MaxPriority = 9;
 
