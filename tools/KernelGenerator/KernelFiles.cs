@@ -7,7 +7,7 @@ internal sealed record GeneratedFile(string Name, string Text);
 /// <summary>The generated files of src/JobNode/Hashing/Kernels/Generated and the kernels in them.</summary>
 internal static class KernelFiles
 {
-    public static IReadOnlyList<GeneratedFile> All() => [.. Sha512Files(), .. Sha256Files()];
+    public static IReadOnlyList<GeneratedFile> All() => [.. Sha512Files(), .. Sha256Files(), OpenClFile()];
 
     private static GeneratedFile[] Sha512Files() =>
     [
@@ -132,6 +132,15 @@ internal static class KernelFiles
 
 
         """;
+    }
+
+    private static GeneratedFile OpenClFile()
+    {
+        const string Quotes = "\"\"\"";
+        static string Source(string name, Sha2Spec spec) =>
+            $"    public const string {name} = {Quotes}\n{new OpenClWriter(spec).Write()}\n{Quotes};\n";
+        return CreateFile(
+            "OpenClKernels", "Hash chains on a GPU, in OpenCL C.", $"{Source("Sha512", Sha512)}\n{Source("Sha256", Sha256)}");
     }
 
     private static GeneratedFile MessageFile(string type, string features, params KernelWriter[] kernels) => CreateFile(
