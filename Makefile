@@ -65,7 +65,8 @@ test-tools:
 ifeq ($(SYSTEM),Linux)
 	@bash scripts/install-tools.sh --optional age busybox chromium-headless-shell curl dash gcc git ip=iproute2 jq openssl \
 		promtool=prometheus python3 readelf=binutils script=bsdutils strace systemctl=systemd zsh \
-		/usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
+		/usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling \
+		/etc/OpenCL/vendors/pocl.icd=pocl-opencl-icd /usr/share/doc/ocl-icd-libopencl1=ocl-icd-libopencl1
 endif
 
 install: publish ## install jobnode with its man page and shell completions (PREFIX=~/.local, DESTDIR=)

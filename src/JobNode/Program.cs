@@ -2,8 +2,14 @@ using System.Runtime;
 using JobNode.Cli;
 using JobNode.Cli.Http;
 using JobNode.Client.Platform;
+using JobNode.Hashing.Gpus;
 using JobNode.Hosting;
 using JobNode.Platform;
+
+if (args is [DriverServer.Argument, string requests, string replies])
+{
+    DriverServer.Run(requests, replies);
+}
 
 ProcessEnvironment.Normalize();
 StandardOutput.Install(throwOnError: args is not ["serve", ..]);

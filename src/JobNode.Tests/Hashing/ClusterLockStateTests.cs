@@ -62,7 +62,7 @@ public sealed class ClusterLockStateTests
     [Fact]
     public void The_largest_lock_and_its_progress_can_be_read_again()
     {
-        var starts = new Digest512[ClusterLockState.MaxChains];
+        var starts = new Digest512[TimeLock.MaxChains];
         string json = TimeLock.Create(new byte[TimeLock.MaxSecretBytes], starts, starts, iterations: 5).ToJson();
 
         Assert.InRange(Encoding.Unicode.GetByteCount(json.ReplaceLineEndings("\r\n")), 0, 8 << 20);

@@ -12,7 +12,7 @@ namespace JobNode.Tests.Hashing;
 /// </summary>
 internal static class Vectors
 {
-    private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
+    public static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
 
     public static string PathOf(string file) => Repository.PathOf($"src/JobNode.Tests/Hashing/Vectors/{file}");
 

@@ -1,6 +1,7 @@
 using JobNode.Cli;
 using JobNode.Client.Platform;
 using JobNode.Settings;
+using JobNode.Tests.Hashing.Gpus;
 
 namespace JobNode.Tests.Support;
 
@@ -28,6 +29,10 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
     public static Task<CliRun> OnAsync(StateFolders machine, string line, params (string Name, string Value)[] variables) =>
         RunAsync(machine, new LenientClock(), answers: null, Split(line), variables);
 
+    /// <summary>Runs a command on a machine that has OpenCL. No other run has.</summary>
+    public static Task<CliRun> WithGpusAsync(FakeGpus gpus, string line, params (string Name, string Value)[] variables) =>
+        RunAsync(StateFolders.None, new LenientClock(), answers: null, Split(line), variables, gpus);
+
     /// <summary>Runs a command whose streams may fail, and returns its exit code.</summary>
     public static async Task<int> WithStreamsAsync(
         TimeProvider time, string[] words, TextWriter output, TextWriter errors, string? userData = null)
@@ -40,6 +45,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             Variables = new([]),
             UserData = userData ?? ownData,
             Time = time,
+            StartGpuDriver = _ => null,
         };
         return await cli.RunAsync(words);
     }
@@ -54,7 +60,12 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
     }
 
     private static async Task<CliRun> RunAsync(
-        StateFolders machine, TimeProvider time, TextReader? answers, string[] words, (string Name, string Value)[] variables)
+        StateFolders machine,
+        TimeProvider time,
+        TextReader? answers,
+        string[] words,
+        (string Name, string Value)[] variables,
+        FakeGpus? gpus = null)
     {
         using var output = new StringWriter();
         using var errors = new StringWriter();
@@ -74,6 +85,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             UserData = Array.Find(variables, variable => variable.Name == UserDataVariable).Value ?? ownData,
             Time = time,
             Answers = answers,
+            StartGpuDriver = _ => gpus?.Start(),
         };
         int code = await cli.RunAsync(words);
         return new CliRun(code, output.ToString(), errors.ToString(), served);

@@ -5,6 +5,7 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client;
 using JobNode.Client.Platform;
+using JobNode.Hashing.Gpus;
 using JobNode.Platform;
 using JobNode.Settings;
 using JobNode.Settings.Text;
@@ -31,6 +32,9 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.DoNotVerify);
 
     public TimeProvider Time { get; init; } = TimeProvider.System;
+
+    /// <summary>Starts an OpenCL driver, or returns null if the machine has none.</summary>
+    public Func<CancellationToken, IGpuDriver?> StartGpuDriver { get; init; } = DriverProcess.Start;
 
     public async Task<int> RunAsync(IReadOnlyList<string> arguments)
     {
@@ -117,6 +121,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             Answers = Answers,
             StateFolders = StateFolders,
             UserData = UserData,
+            StartGpuDriver = StartGpuDriver,
             UsedVariables = [.. arguments.UsedVariables.Select(used => used.Name)],
             HidesNotices = hidesNotices,
             EnableDefaultExceptionHandler = false,

@@ -17,7 +17,8 @@ internal sealed partial class Variables
     /// <summary>The installer, scripts and tests read these, so they are never reported as unknown.</summary>
     private static readonly string[] NonFlagVariables =
     [
-        "JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", "JOBNODE_TEST_LOAD_AVX512", "JOBNODE_TEST_SMALL_LOG",
+        "JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_GPU_FAULT", "JOBNODE_TEST_KERNEL_FAULT", "JOBNODE_TEST_LOAD_AVX512",
+        "JOBNODE_TEST_SMALL_LOG",
     ];
 
     /// <summary>Ignoring the variables of these would start computing on a voter, or abandon a lock's progress.</summary>

@@ -2,6 +2,7 @@ using System.CommandLine;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Client.Platform;
+using JobNode.Hashing.Gpus;
 
 namespace JobNode.Cli;
 
@@ -117,6 +118,9 @@ internal sealed class VerbInvocation(TimeProvider time, Variables variables) : I
 
     /// <inheritdoc cref="CommandLine.UserData"/>
     public required string UserData { get; init; }
+
+    /// <inheritdoc cref="CommandLine.StartGpuDriver"/>
+    public required Func<CancellationToken, IGpuDriver?> StartGpuDriver { get; init; }
 
     /// <inheritdoc cref="CommandLine.Answers"/>
     public TextReader? Answers { get; init; }

@@ -1,4 +1,6 @@
+using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels;
+using JobNode.Jobs;
 using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
@@ -64,6 +66,28 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
             kernel.Advance(chains[..words], steps, idle);
             chains = chains[words..];
         }
+    }
+
+    /// <summary>Advances up to <see cref="Lanes"/> pieces in place, until one ends or all have done the steps.</summary>
+    /// <returns>The iterations computed.</returns>
+    public ulong AdvancePieces(Span<ChainPiece> pieces, ulong maxSteps)
+    {
+        ulong steps = maxSteps;
+        for (int lane = 0; lane < pieces.Length; lane++)
+        {
+            Load(lane, pieces[lane].Digest.Bytes);
+            steps = Math.Min(steps, pieces[lane].Left);
+        }
+
+        Advance(pieces.Length, steps);
+        for (int lane = 0; lane < pieces.Length; lane++)
+        {
+            Digest512 digest = default;
+            Store(lane, digest.Bytes);
+            pieces[lane] = pieces[lane] with { Digest = digest, Done = pieces[lane].Done + steps };
+        }
+
+        return steps * (ulong)pieces.Length;
     }
 
     /// <summary>The expected duration of <see cref="Advance"/>, based on the startup calibration.</summary>

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using JobNode.Cli.Chains;
 using JobNode.Hashing;
@@ -50,11 +51,16 @@ public sealed class LocalHasherTests
     public void Pieces_start_in_order_and_those_after_a_wrong_one_are_abandoned()
     {
         ChainPiece[] pieces = [.. Enumerable.Range(0, 1000).Select(piece => PieceOf(piece, 0, piece == 2 ? 50UL : 3))];
-        var scheduler = new PieceScheduler(pieces, window: 8, (piece, _) => piece != 20);
-        List<(int Index, ChainPiece Piece)> running = [];
-        while (scheduler.Exchange(running, lanes: 4))
+        PieceWork work = PieceWork.Of(pieces) with { IsRightEnd = (piece, _) => piece != 20, StopsAtWrongPiece = true };
+        var scheduler = new PieceScheduler(work, lanes: 8);
+        var turn = new PieceScheduler.Turn();
+        while (scheduler.Return(turn))
         {
-            running = running.ConvertAll(each => (each.Index, each.Piece with { Done = each.Piece.Done + 1 }));
+            scheduler.TakeForCpu(turn, _ => 4);
+            foreach (ref ChainPiece piece in CollectionsMarshal.AsSpan(turn.Pieces))
+            {
+                piece = piece with { Done = piece.Done + 1 };
+            }
         }
 
         scheduler.Publish();

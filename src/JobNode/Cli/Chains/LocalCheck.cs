@@ -1,6 +1,7 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
+using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
 using JobNode.Settings.Text;
 using Spectre.Console;
@@ -22,7 +23,12 @@ internal static class LocalCheck
     /// <summary>Computes all pieces, or those up to the first wrong one.</summary>
     /// <returns>The index of the first wrong piece, if any.</returns>
     public static async Task<int?> RunAsync(
-        ParseResult parsed, VerifyOptions options, KernelCatalog kernel, ChainCheck check, CancellationToken cancellation)
+        ParseResult parsed,
+        VerifyOptions options,
+        KernelCatalog kernel,
+        GpuPool gpus,
+        ChainCheck check,
+        CancellationToken cancellation)
     {
         ProgressFile progressFile;
         try
@@ -36,11 +42,12 @@ internal static class LocalCheck
         }
 
         var hasher = new LocalHasher(kernel, parsed.Time, check.Proof.Function);
+        await hasher.UseGpusAsync(gpus, check.Pieces.Count(piece => piece.Left > 0), hasher.EstimateSeconds(check.Pieces));
         double seconds = hasher.EstimateSeconds(check.Pieces);
-        if (seconds > LongCheckSeconds)
+        if (seconds > LongCheckSeconds || hasher.GpuNames is not null)
         {
-            parsed.WriteNotice(
-                $"this check takes {HumanFormat.Estimate(seconds)} on this machine. If interrupted, run it again to resume.");
+            parsed.WriteNotice($"this check takes {HumanFormat.Estimate(seconds)} on {hasher.GpuNames ?? "this machine"}. If "
+                + "interrupted, run it again to resume.");
         }
 
         double resumed = check.Progress * check.Total;
@@ -56,10 +63,15 @@ internal static class LocalCheck
             }
         }
 
+        async Task<int?> CheckAsync(ProgressTask bar)
+        {
+            await hasher.RunAsync(PieceWork.Of(check), () => Report(bar), cancellation);
+            return check.WrongPiece;
+        }
+
         try
         {
-            int? firstWrong = await parsed.WithProgressAsync(
-                options.File, check.Total, bar => hasher.CheckAsync(check, () => Report(bar), cancellation), showEta: false);
+            int? firstWrong = await parsed.WithProgressAsync(options.File, check.Total, CheckAsync, showEta: false);
             progressFile.Delete();
             return firstWrong;
         }

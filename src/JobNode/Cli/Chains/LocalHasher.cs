@@ -1,5 +1,7 @@
+using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
+using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
 using JobNode.Settings.Text;
@@ -8,68 +10,96 @@ using Spectre.Console;
 namespace JobNode.Cli.Chains;
 
 /// <summary>
-/// Computes pieces of hash chains for a foreground command, with one thread per core and one chain per SIMD lane. Unlike a node's
-/// hash threads, these run at normal priority, because a user is waiting.
+/// Computes pieces of hash chains for a foreground command, with one thread per core and one chain per lane. A thread that has a
+/// GPU uses that instead of its core whenever <see cref="LaneShares"/> says so. Unlike a node's hash threads, these run at normal
+/// priority, because a user is waiting.
 /// </summary>
 /// <remarks>A piece is a digest and the number of iterations that are still to be applied to it.</remarks>
-/// <param name="kernel">The catalog of this CPU's hash implementations.</param>
-/// <param name="time">The clock.</param>
-/// <param name="function">The function of all chains.</param>
-internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashFunction function)
+internal sealed class LocalHasher
 {
+    /// <summary>Preparing a GPU takes seconds and may go wrong, so shorter work does not look for one.</summary>
+    private const double MinSecondsForGpus = 60;
+
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>CPU time per kernel call, which bounds the cancellation latency.</summary>
     private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(10);
 
-    private readonly ChainLanes _calibration = kernel.CreateLanes(function);
-    private readonly long _startedAt = time.GetTimestamp();
+    private readonly KernelCatalog _kernel;
+    private readonly TimeProvider _time;
+    private readonly ChainLanes _calibration;
+    private LaneShares _shares;
+    private long _startedAt;
     private ulong _iterations;
 
+    /// <param name="kernel">The catalog of this CPU's hash implementations.</param>
+    /// <param name="time">The clock.</param>
+    /// <param name="function">The function of all chains.</param>
+    public LocalHasher(KernelCatalog kernel, TimeProvider time, HashFunction function)
+    {
+        _kernel = kernel;
+        _time = time;
+        _calibration = kernel.CreateLanes(function);
+        _shares = CreateShares([], isForced: false);
+        _startedAt = time.GetTimestamp();
+    }
+
     /// <summary>The number of chains computed concurrently.</summary>
-    public int TotalLanes => _calibration.Lanes * Environment.ProcessorCount;
+    public int TotalLanes => _shares.TotalLanes;
 
     /// <summary>Throughput with all lanes busy, as calibrated at startup.</summary>
-    public double FullIterationsPerSecond => _calibration.FullIterationsPerSecond * Environment.ProcessorCount;
+    public double FullIterationsPerSecond => _shares.IterationsPerSecond(TotalLanes);
 
-    /// <summary>Rate of a single chain, as calibrated at startup.</summary>
+    /// <summary>Rate of a single chain on the CPU, as calibrated at startup.</summary>
     public double ChainIterationsPerSecond => _calibration.ChainIterationsPerSecond;
 
     /// <summary>Total iterations computed so far.</summary>
     public ulong Iterations => Volatile.Read(ref _iterations);
 
+    /// <summary>The names of the GPUs in use, for a sentence; null if there are none.</summary>
+    public string? GpuNames =>
+        _shares.Gpus.Count == 0 ? null : HumanFormat.List([.. _shares.Gpus.Select(each => $"{each.Gpu.Info}")]);
+
     /// <param name="isa">Forces an instruction set; null picks the fastest.</param>
     public static KernelCatalog CreateKernel(string? isa = null) =>
         KernelCatalog.Create(isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
 
-    /// <summary>Computes the final digest of each piece.</summary>
-    /// <param name="pieces">The pieces to compute. They are updated in place with their progress before each report.</param>
-    /// <param name="report">The callback runs about ten times per second and once at the end, even after cancellation.</param>
-    /// <param name="cancellation">Stops the threads within a time slice.</param>
-    public async Task<Digest512[]> ComputeAsync(ChainPiece[] pieces, Action report, CancellationToken cancellation)
+    /// <summary>Adds the devices that the user has named, or else the GPUs that make the work faster.</summary>
+    /// <param name="pool">The command's devices.</param>
+    /// <param name="pieces">The most pieces that the work can have at a time.</param>
+    /// <param name="cpuSeconds">How long the CPU would take for all that the command has left to do.</param>
+    public async Task UseGpusAsync(GpuPool pool, int pieces, double cpuSeconds)
     {
-        await RunAsync(new PieceScheduler(pieces, window: pieces.Length, (_, _) => true), report, cancellation);
-        return [.. pieces.Select(piece => piece.Digest)];
+        bool isForced = pool.Choice.IsForced;
+        if (!isForced && (cpuSeconds <= MinSecondsForGpus || pieces <= TotalLanes))
+        {
+            return;
+        }
+
+        HashFunction function = _calibration.Function;
+        IEnumerable<Gpu> sound = (await pool.PrepareAsync(function)).Where(gpu => gpu.Failure is null);
+        LaneShares all = CreateShares([.. sound.Select(gpu => (gpu, gpu.KernelsOf(function)[0]))], isForced);
+        _shares = CreateShares(all.FindUseful(pieces), isForced);
+        _startedAt = _time.GetTimestamp();
     }
 
-    /// <summary>
-    /// Like <see cref="ComputeAsync"/>, but starts the pieces in order, and abandons those after a wrong one. So an early wrong
-    /// piece is found early.
-    /// </summary>
-    /// <returns>The index of the first wrong piece, if any.</returns>
-    public async Task<int?> CheckAsync(ChainCheck check, Action report, CancellationToken cancellation)
+    /// <summary>Leaves all further work to the CPU.</summary>
+    public void DropGpus() => _shares = CreateShares([], isForced: false);
+
+    /// <summary>Returns the final digest of each piece. See <see cref="RunAsync"/>.</summary>
+    public async Task<Digest512[]> ComputeAsync(ChainPiece[] pieces, Action report, CancellationToken cancellation)
     {
-        await RunAsync(new PieceScheduler(check.Pieces, TotalLanes, check.IsRightEnd), report, cancellation);
-        return check.WrongPiece;
+        await RunAsync(PieceWork.Of(pieces), report, cancellation);
+        return [.. pieces.Select(piece => piece.Digest)];
     }
 
     /// <summary>Estimates the time to finish these pieces, from the rates that were measured at startup.</summary>
     public double EstimateSeconds(ChainPiece[] pieces)
     {
-        IEnumerable<ulong> ofBusiestThread = pieces.Select(piece => piece.Left).OrderDescending().Take(TotalLanes)
-            .Where((_, index) => index % Environment.ProcessorCount == 0);
-        return Math.Max(
-            pieces.Sum(piece => (double)piece.Left) / FullIterationsPerSecond, _calibration.ExpectedSeconds(ofBusiestThread));
+        IEnumerable<ulong> ofBusiestThread = pieces.Select(piece => piece.Left).OrderDescending()
+            .Where((_, index) => index % Environment.ProcessorCount == 0).Take(_calibration.Lanes);
+        double rate = _shares.IterationsPerSecond(Math.Max(1, pieces.Count(piece => piece.Left > 0)));
+        return Math.Max(pieces.Sum(piece => (double)piece.Left) / rate, _calibration.ExpectedSeconds(ofBusiestThread));
     }
 
     /// <summary>
@@ -79,21 +109,32 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
     public void UpdateProgress(ProgressTask progress, string label, double done)
     {
         progress.Value = done;
-        double seconds = (progress.MaxValue - done) / (Iterations / time.GetElapsedTime(_startedAt).TotalSeconds);
+        double seconds = Math.Max(0, progress.MaxValue - done) / (Iterations / _time.GetElapsedTime(_startedAt).TotalSeconds);
         progress.Description = Markup.Escape(double.IsFinite(seconds) ? $"{label}, {HumanFormat.Duration(seconds)} left" : label);
     }
 
-    /// <summary>Like <see cref="ComputeAsync"/>, in the scheduler's order.</summary>
-    public async Task RunAsync(PieceScheduler scheduler, Action report, CancellationToken cancellation)
+    /// <summary>Computes all pieces that are needed.</summary>
+    /// <param name="work">The pieces.</param>
+    /// <param name="report">The callback runs about ten times per second and once at the end, even after cancellation.</param>
+    /// <param name="cancellation">Stops the threads within a time slice.</param>
+    public async Task RunAsync(PieceWork work, Action report, CancellationToken cancellation)
     {
-        Task threads = Task.WhenAll(Enumerable.Range(0, scheduler.Threads).Select(_ => Task.Factory.StartNew(
-            () => Compute(scheduler, cancellation),
+        var scheduler = new PieceScheduler(work, TotalLanes, hasSlowLanes: _shares.Gpus.Count > 0 && !_shares.LeavesAllToGpus);
+        int count = Math.Min(scheduler.Started, Math.Max(Environment.ProcessorCount, _shares.Gpus.Count));
+        Task threads = Task.WhenAll(Enumerable.Range(0, count).Select(thread => Task.Factory.StartNew(
+            () => Compute(scheduler, thread, count, cancellation),
             CancellationToken.None,
             TaskCreationOptions.LongRunning,
             TaskScheduler.Default)));
         for (bool isDone = false; !isDone;)
         {
-            isDone = await Task.WhenAny(threads, Task.Delay(ReportInterval, time, CancellationToken.None)) == threads;
+            isDone = await Task.WhenAny(threads, Task.Delay(ReportInterval, _time, CancellationToken.None)) == threads;
+            if (scheduler.HasRefutedGpu)
+            {
+                // The piece may have visited all of them.
+                _shares.Gpus.ToList().ForEach(each => each.Gpu.Fail(GpuFailure.Miscalculation));
+            }
+
             scheduler.Publish();
             report();
         }
@@ -102,34 +143,34 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
         cancellation.ThrowIfCancellationRequested();
     }
 
-    private void Compute(PieceScheduler scheduler, CancellationToken cancellation)
+    private LaneShares CreateShares((Gpu, GpuKernel)[] gpus, bool isForced) =>
+        new(_calibration, Environment.ProcessorCount, gpus, isForced);
+
+    private void Compute(PieceScheduler scheduler, int thread, int threads, CancellationToken cancellation)
     {
-        ChainLanes lanes = kernel.CreateLanes(function);
-        List<(int Index, ChainPiece Piece)> running = [];
-        while (scheduler.Exchange(running, lanes.Lanes) && !cancellation.IsCancellationRequested)
+        ChainLanes lanes = _kernel.CreateLanes(_calibration.Function);
+        (Gpu? gpu, GpuKernel kernel) = _shares.Gpus.ElementAtOrDefault(thread);
+        Func<int, int> shareOfGpu = pieces => _shares.OfGpu(kernel, pieces);
+        Func<int, int> shareOfCore = pieces => _shares.OfCore(pieces, threads);
+        var turn = new PieceScheduler.Turn();
+        while (scheduler.Return(turn) && !cancellation.IsCancellationRequested)
         {
-            if (running.Count == 0)
+            if (gpu is { Failure: null } && scheduler.TakeForGpu(turn, shareOfGpu))
+            {
+                Interlocked.Add(ref _iterations, gpu.Advance(kernel, CollectionsMarshal.AsSpan(turn.Pieces), lanes));
+                if (gpu.Failure == GpuFailure.Miscalculation)
+                {
+                    scheduler.DiscardGpuProgress();
+                }
+            }
+            else if (scheduler.TakeForCpu(turn, shareOfCore, takesOnlyDisputed: _shares.LeavesAllToGpus))
+            {
+                ulong steps = (ulong)Math.Ceiling(TimeSlice.TotalSeconds / lanes.ExpectedSeconds(turn.Pieces.Count, 1));
+                Interlocked.Add(ref _iterations, lanes.AdvancePieces(CollectionsMarshal.AsSpan(turn.Pieces), steps));
+            }
+            else
             {
                 Thread.Sleep(TimeSlice);
-                continue;
-            }
-
-            ulong steps = (ulong)Math.Ceiling(TimeSlice.TotalSeconds / lanes.ExpectedSeconds(running.Count, 1));
-            for (int lane = 0; lane < running.Count; lane++)
-            {
-                (Digest512 digest, ulong done, ulong iterations, _) = running[lane].Piece;
-                lanes.Load(lane, digest.Bytes);
-                steps = Math.Min(steps, iterations - done);
-            }
-
-            lanes.Advance(running.Count, steps);
-            Interlocked.Add(ref _iterations, steps * (ulong)running.Count);
-            for (int lane = 0; lane < running.Count; lane++)
-            {
-                (int index, ChainPiece piece) = running[lane];
-                Digest512 digest = default;
-                lanes.Store(lane, digest.Bytes);
-                running[lane] = (index, piece with { Digest = digest, Done = piece.Done + steps });
             }
         }
     }

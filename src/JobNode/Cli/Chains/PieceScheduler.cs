@@ -1,22 +1,28 @@
 using JobNode.Hashing.Chains;
-using JobNode.Jobs;
 
 namespace JobNode.Cli.Chains;
 
 /// <summary>
 /// Hands pieces of hash chains to the threads of a <see cref="LocalHasher"/>. The started pieces take turns, so that those of
-/// equal length finish together and no SIMD lane idles early, even if some cores are slower.
+/// equal length finish together and no lane idles early, even if some lanes are slower.
 /// </summary>
+/// <remarks>
+/// A piece that ends wrong after a GPU has worked on it is disputed: the CPU computes it again, and only that end is published.
+/// </remarks>
 internal sealed class PieceScheduler
 {
-    private readonly ChainPiece[] _published;
+    private readonly PieceWork _work;
     private readonly int _window;
-    private readonly Func<int, Digest512, bool> _isRightEnd;
+    private readonly bool _keepsFirstOnCpu;
 
-    /// <summary>Guards the fields below. The only callback that runs under it is <see cref="_isRightEnd"/>.</summary>
+    /// <summary>Guards the fields below. The callbacks that run under it only compute.</summary>
     private readonly Lock _lock = new();
     private readonly ChainPiece[] _pieces;
     private readonly Queue<int> _runnable = new();
+
+    /// <summary>These take no turns, but run in the order of their indexes, because a verdict waits for them.</summary>
+    private readonly PriorityQueue<int, int> _runnableOnCpu = new();
+    private readonly HashSet<int> _disputed = [];
 
     /// <summary>The number of pieces that are runnable or running.</summary>
     private int _active;
@@ -27,46 +33,103 @@ internal sealed class PieceScheduler
     /// <summary>The first piece that is no longer needed, because it or an earlier one is wrong.</summary>
     private int _end;
 
-    /// <param name="pieces">The pieces to compute, which <see cref="Publish"/> updates.</param>
-    /// <param name="window">How many pieces are started at a time, in order.</param>
-    /// <param name="isRightEnd">Checks the final digest of the piece at an index. A wrong one stops all later pieces.</param>
-    public PieceScheduler(ChainPiece[] pieces, int window, Func<int, Digest512, bool> isRightEnd)
+    /// <summary>Counts the calls of <see cref="DiscardGpuProgress"/>. A turn from before the last one is void.</summary>
+    private int _epoch;
+
+    /// <param name="work">The pieces to compute, which <see cref="Publish"/> updates.</param>
+    /// <param name="lanes">How many pieces can run at a time.</param>
+    /// <param name="hasSlowLanes">Whether GPUs compute beside the CPU. A mistake such as a wrong count spoils every piece of a
+    /// check, so its first piece then stays in a fast lane.</param>
+    public PieceScheduler(PieceWork work, int lanes, bool hasSlowLanes = false)
     {
-        _published = pieces;
-        _pieces = [.. pieces];
-        _window = window;
-        _isRightEnd = isRightEnd;
-        _end = pieces.Length;
+        _keepsFirstOnCpu = hasSlowLanes && work.IsRightEnd is not null;
+        _work = work;
+        _pieces = [.. work.Pieces];
+        _window = work.IsRightEnd is null ? _pieces.Length : lanes;
+        _end = _pieces.Length;
         StartPieces();
-        Threads = Math.Min(_active, Environment.ProcessorCount);
+        Started = _active;
     }
 
-    public int Threads { get; }
+    /// <summary>The number of pieces that can run from the beginning.</summary>
+    public int Started { get; }
 
-    /// <summary>Records the progress of a thread's pieces and replaces them with its next ones, possibly none.</summary>
+    /// <summary>Whether the CPU has found the right end of a disputed piece, which shows that a GPU has miscalculated.</summary>
+    public bool HasRefutedGpu { get; private set; }
+
+    /// <summary>Records the progress of a thread's pieces, and takes them from it.</summary>
     /// <returns>False once all pieces that are needed are finished.</returns>
-    public bool Exchange(List<(int Index, ChainPiece Piece)> running, int lanes)
+    public bool Return(Turn turn)
     {
         lock (_lock)
         {
-            foreach ((int index, ChainPiece piece) in running)
+            for (int i = 0; i < turn.Indexes.Count; i++)
             {
-                _pieces[index] = piece;
+                int index = turn.Indexes[i];
+                if (turn.Epoch == _epoch)
+                {
+                    _pieces[index] = turn.Pieces[i];
+                }
+
                 _active--;
                 Enqueue(index);
             }
 
+            turn.Indexes.Clear();
+            turn.Pieces.Clear();
             StartPieces();
+            return _active > 0;
+        }
+    }
 
-            // Spread across threads before filling lanes: a chain runs fastest alone on its thread.
-            int share = Math.Min(lanes, (_active + Threads - 1) / Threads);
-            running.Clear();
-            while (running.Count < share && _runnable.TryDequeue(out int next))
+    /// <summary>Fills an empty turn, with disputed pieces first.</summary>
+    /// <param name="turn">The thread's pieces.</param>
+    /// <param name="shareOf">Returns how many to take, of this many that are runnable or running.</param>
+    /// <param name="takesOnlyDisputed">Whether all others are left to the GPUs.</param>
+    /// <returns>Whether it has any.</returns>
+    public bool TakeForCpu(Turn turn, Func<int, int> shareOf, bool takesOnlyDisputed = false)
+    {
+        lock (_lock)
+        {
+            int share = shareOf(takesOnlyDisputed ? _disputed.Count : _active);
+            while (turn.Indexes.Count < share && _runnableOnCpu.TryDequeue(out int index, out _))
             {
-                running.Add((next, _pieces[next]));
+                Take(turn, index);
             }
 
-            return _active > 0;
+            return TakeRunnable(turn, takesOnlyDisputed ? 0 : share);
+        }
+    }
+
+    /// <summary>Like <see cref="TakeForCpu"/>, but without the disputed pieces.</summary>
+    public bool TakeForGpu(Turn turn, Func<int, int> shareOf)
+    {
+        lock (_lock)
+        {
+            return TakeRunnable(turn, shareOf(_active - _disputed.Count));
+        }
+    }
+
+    /// <summary>Restarts every piece that a GPU has worked on, unless a miscalculation would show in the end anyway.</summary>
+    public void DiscardGpuProgress()
+    {
+        if (_work.IsConfirmed)
+        {
+            return;
+        }
+
+        lock (_lock)
+        {
+            _epoch++;
+            foreach (int index in Enumerable.Range(0, _pieces.Length).Where(index => _pieces[index].UsedGpu))
+            {
+                bool wasFinished = _pieces[index].Left == 0;
+                _pieces[index] = _work.StartOf(index);
+                if (wasFinished)
+                {
+                    Enqueue(index);
+                }
+            }
         }
     }
 
@@ -75,8 +138,33 @@ internal sealed class PieceScheduler
     {
         lock (_lock)
         {
-            _pieces.CopyTo(_published, 0);
+            _pieces.CopyTo(_work.Pieces, 0);
         }
+    }
+
+    private bool TakeRunnable(Turn turn, int share)
+    {
+        while (turn.Indexes.Count < share && _runnable.TryDequeue(out int index))
+        {
+            Take(turn, index);
+        }
+
+        return turn.Indexes.Count > 0;
+    }
+
+    /// <summary>Adds a piece to the turn, or abandons it if it is no longer needed.</summary>
+    private void Take(Turn turn, int index)
+    {
+        if (index >= _end)
+        {
+            _disputed.Remove(index);
+            _active--;
+            return;
+        }
+
+        turn.Epoch = _epoch;
+        turn.Indexes.Add(index);
+        turn.Pieces.Add(_pieces[index]);
     }
 
     /// <summary>
@@ -94,19 +182,53 @@ internal sealed class PieceScheduler
 
     private void Enqueue(int index)
     {
-        if (index >= _end)
+        if (_pieces[index].Left == 0)
+        {
+            Judge(index);
+        }
+
+        if (_pieces[index].Left == 0)
         {
             return;
         }
 
-        if (_pieces[index].Left > 0)
+        _active++;
+        if (_disputed.Contains(index) || (index == 0 && _keepsFirstOnCpu))
+        {
+            _runnableOnCpu.Enqueue(index, index);
+        }
+        else
         {
             _runnable.Enqueue(index);
-            _active++;
         }
-        else if (!_isRightEnd(index, _pieces[index].Digest))
+    }
+
+    /// <summary>Checks a finished piece. If that disputes it, it is unfinished again.</summary>
+    private void Judge(int index)
+    {
+        bool wasDisputed = _disputed.Remove(index);
+        if (_work.IsRightEnd?.Invoke(index, _pieces[index].Digest) != false)
         {
-            _end = index;
+            HasRefutedGpu |= wasDisputed;
         }
+        else if (_pieces[index].UsedGpu)
+        {
+            _pieces[index] = _work.StartOf(index);
+            _disputed.Add(index);
+        }
+        else if (_work.StopsAtWrongPiece)
+        {
+            _end = Math.Min(_end, index);
+        }
+    }
+
+    /// <summary>The pieces that one thread holds. It updates them in place.</summary>
+    internal sealed class Turn
+    {
+        public List<int> Indexes { get; } = [];
+
+        public List<ChainPiece> Pieces { get; } = [];
+
+        public int Epoch { get; set; }
     }
 }

@@ -9,6 +9,7 @@ using JobNode.Client;
 using JobNode.Client.Api;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
+using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
 using JobNode.Settings.Text;
@@ -24,7 +25,7 @@ namespace JobNode.Cli.Chains;
 /// A claim is what is to be verified: the function, iteration count and result that the job or the flags state. A point is a
 /// digest in a proof or a list, and a piece is the part of the chain between two points.
 /// </remarks>
-internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOptions options)
+internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOptions options, GpuPool gpus)
 {
     /// <summary>
     /// Above this many iterations, notices on how a list was parsed come before the work, so the user can stop it.
@@ -76,6 +77,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
             "--progress-file", "FILE", "Where a local check saves its progress (default: in the user's data directory)."));
         Option<string?> isa = verb.Define(
             Flags.Choice("--isa", "Hash kernel to use (default: the fastest).", KernelCatalog.Names));
+        var gpu = GpuFlag.DefineForWork(verb);
         Option<bool> quiet = verb.Define(Flags.Switch("--quiet", "With --check: print no line for a file that matches."));
         Option<bool> status = verb.Define(Flags.Switch("--status", "With --check: report only by the exit code."));
         Option<bool> strict = verb.Define(Flags.Switch("--strict", "With --check: fail if a line is improperly formatted."));
@@ -84,7 +86,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
         verb.DefineJson("Print a line of JSON per file: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
             + "\"equal\", \"hash\"}, with \"error\" if the proof is wrong or unreadable, the number of its first wrong "
             + "\"piece\", and the \"lines\" of a list that were used.");
-        return verb.WithApiAction((parsed, api, cancellation) =>
+        return verb.WithApiAction(async (parsed, api, cancellation) =>
         {
             var options = new VerifyOptions(
                 File: parsed.GetPath(file),
@@ -97,11 +99,12 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
                 UsesCluster: parsed.GetValue(cluster),
                 ProgressFile: parsed.GetValue(progressFile),
                 Isa: parsed.GetValue(isa));
+            using GpuPool gpus = gpu.Open(parsed, options.UsesCluster, cancellation);
             if (!parsed.GetValue(check))
             {
                 UsageErrors.RejectFlags(parsed, [proofs, quiet, status, strict, warn, ignoreMissing], "needs --check");
                 bool hasProofFlag = options.ProofFile is not null && !parsed.IsFromVariable(proofFile);
-                return new VerifyVerb(parsed, api, options.ResolveProof(hasProofFlag)).RunAsync(cancellation);
+                return await new VerifyVerb(parsed, api, options.ResolveProof(hasProofFlag), gpus).RunAsync(cancellation);
             }
 
             UsageErrors.RejectFlags(parsed, [proofFile, step, result, progressFile], "cannot be used with --check");
@@ -118,7 +121,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
                 IsStrict: parsed.GetValue(strict),
                 Warns: parsed.GetValue(warn),
                 IgnoresMissing: parsed.GetValue(ignoreMissing));
-            return new SumCheck(parsed, api, options, flags, directory).RunAsync(cancellation);
+            return await new SumCheck(parsed, api, options, flags, directory, gpus).RunAsync(cancellation);
         });
     }
 
@@ -503,7 +506,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient api, VerifyOption
 
         if (!options.UsesCluster)
         {
-            return await LocalCheck.RunAsync(parsed, options, Kernel, check, cancellation);
+            return await LocalCheck.RunAsync(parsed, options, Kernel, gpus, check, cancellation);
         }
 
         return await parsed.WithProgressAsync(

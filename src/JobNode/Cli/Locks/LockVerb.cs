@@ -6,6 +6,7 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
+using JobNode.Hashing.Gpus;
 using JobNode.Jobs;
 using JobNode.Platform;
 using JobNode.Settings.Text;
@@ -61,6 +62,7 @@ internal static class LockVerb
         Option<bool> once = verb.Define(Flags.Switch(
             "--once", "Compute every chain once instead of twice. One miscalculation then gives a lock that never opens."));
         Option<bool> twice = verb.Define(new Option<bool>("--twice") { Hidden = true });
+        var gpu = GpuFlag.DefineForWork(verb);
         Option<bool> cluster = verb.DefineOptIn(Flags.Switch(
             "--cluster",
             "Compute the chains on the cluster, as secret jobs. Whoever controls one of its nodes or disks can open the lock. "
@@ -87,6 +89,7 @@ internal static class LockVerb
             TimeSpan time = ReadDuration(parsed, duration);
             Copies copies = ReadCopies(parsed, once, twice, cluster);
             byte[] secret = await ReadSecretAsync(parsed, parsed.GetPath(file), cancellation);
+            using GpuPool gpus = gpu.Open(parsed, parsed.GetValue(cluster), cancellation);
 
             // Two locks from the same progress would be encrypted with the same key, which reveals their secrets.
             using IDisposable? claim = progressFile?.Claim(ProgressAdvice);
@@ -104,7 +107,7 @@ internal static class LockVerb
 
             TimeLock created = parsed.GetValue(cluster)
                 ? await CreateOnClusterAsync(parsed, secret, time, progress!, cancellation)
-                : await CreateLocallyAsync(parsed, secret, time, progress, copies, cancellation);
+                : await CreateLocallyAsync(parsed, secret, time, progress, copies, gpus, cancellation);
             await new LockOutput(parsed, created, output, progress).DeliverAsync(cancellation);
         });
     }
@@ -216,10 +219,12 @@ internal static class LockVerb
         return true;
     }
 
-    private static void BeginSaving(ParseResult parsed, ProgressFile progressFile, string state, double fractionDone)
+    private static void BeginSaving(
+        ParseResult parsed, ProgressFile progressFile, string state, double fractionDone, string estimate)
     {
         bool resumes = File.Exists(progressFile.FilePath);
         progressFile.SaveInitial(state, ProgressAdvice);
+        parsed.WriteNotice(estimate);
         if (resumes)
         {
             progressFile.AnnounceResume(fractionDone);
@@ -275,7 +280,7 @@ internal static class LockVerb
         }
 
         int count = (int)Math.Clamp(
-            LockDuration.TotalIterations(duration) / MinClusterIterations, MinChains, ClusterLockState.MaxChains);
+            LockDuration.TotalIterations(duration) / MinClusterIterations, MinChains, TimeLock.MaxChains);
         state ??= new(CreateStarts(count), LockDuration.IterationsPerChain(duration, count), ClusterLock.QuarantinesOf(status))
         {
             Key = SecretKey.CreateText(),
@@ -288,9 +293,9 @@ internal static class LockVerb
         state.ClusterId = clusterId;
         var clusterLock = new ClusterLock(parsed, api, state, progressFile);
         double fractionDone = await clusterLock.ReadProgressAsync(cancellation);
-        BeginSaving(parsed, progressFile, $"{state}", fractionDone);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
-        parsed.WriteNotice($"a cluster speeds up only a lock's creation. Opening it takes {DescribeOpening(duration, hasher)}.");
+        string estimate = $"a cluster speeds up only a lock's creation. Opening it takes {DescribeOpening(duration, hasher)}.";
+        BeginSaving(parsed, progressFile, $"{state}", fractionDone, estimate);
         await clusterLock.RunAsync(status, fractionDone, cancellation);
         return TimeLock.Create(secret, state.Starts, state.Ends, state.Iterations);
     }
@@ -301,6 +306,7 @@ internal static class LockVerb
         TimeSpan duration,
         LockProgress? progress,
         Copies copies,
+        GpuPool gpus,
         CancellationToken cancellation)
     {
         ProgressFile? progressFile = progress?.ProgressFile;
@@ -309,16 +315,35 @@ internal static class LockVerb
         if (progress?.ProgressFile.Read() is { } saved)
         {
             state = TryResume(saved, duration, copies) ?? throw progress.Reject();
+            await hasher.UseGpusAsync(gpus, state.Pieces.Count(piece => piece.Left > 0), hasher.EstimateSeconds(state.Pieces));
         }
         else
         {
-            state = CreateState(duration, copies.Count, hasher.TotalLanes);
+            double cpuSeconds = copies.Count * LockDuration.TotalIterations(duration) / hasher.FullIterationsPerSecond;
+            await hasher.UseGpusAsync(gpus, copies.Count * TimeLock.MaxChains, cpuSeconds);
+            state = CreateState(duration, copies.Count, hasher);
         }
 
-        double totalIterations = (double)state.Iterations * state.Pieces.Length;
-        if (progressFile is not null)
+        double seconds = hasher.EstimateSeconds(state.Pieces);
+        string place = hasher.GpuNames is { } names
+            ? $" on {names}, and its file will have about {HumanFormat.Compact(state.Starts.Length * TimeLock.BytesPerChain)}B"
+            : "";
+        string estimate = $"creating this lock takes about {HumanFormat.Duration(seconds)}{place}.";
+        if (progressFile is null && seconds > MaxUnsavedSeconds)
         {
-            BeginSaving(parsed, progressFile, $"{state}", state.Done / totalIterations);
+            throw new CliException(
+                ExitCode.Usage,
+                $"{estimate} Work of over ten minutes needs -o FILE or --progress-file FILE, so that it can be resumed.");
+        }
+
+        estimate += $" Opening it takes {DescribeOpening(duration, hasher)}.";
+        if (progressFile is null)
+        {
+            parsed.WriteNotice(estimate);
+        }
+        else
+        {
+            BeginSaving(parsed, progressFile, $"{state}", state.Done / state.Total, estimate);
         }
 
         if (state.Copies < copies.Count)
@@ -327,16 +352,6 @@ internal static class LockVerb
                 + "miscalculation then gives a lock that never opens, so run 'jobnode burnin' before you delete the secret.");
         }
 
-        double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
-        string estimate = $"creating this lock takes about {HumanFormat.Duration(seconds)}.";
-        if (progressFile is null && seconds > MaxUnsavedSeconds)
-        {
-            throw new CliException(
-                ExitCode.Usage,
-                $"{estimate} Work of over ten minutes needs -o FILE or --progress-file FILE, so that it can be resumed.");
-        }
-
-        parsed.WriteNotice($"{estimate} Opening it takes {DescribeOpening(duration, hasher)}.");
         Digest512[] ends = await ComputeAsync(state, hasher, progressFile, parsed, cancellation);
         progressFile?.Save($"{state}");
         return TimeLock.Create(secret, state.Starts, ends, state.Iterations);
@@ -347,14 +362,13 @@ internal static class LockVerb
         LockBuilder state, LocalHasher hasher, ProgressFile? progressFile, ParseResult parsed, CancellationToken cancellation)
     {
         const string Label = "creating the lock";
-        double totalIterations = (double)state.Iterations * state.Pieces.Length;
         try
         {
-            return await parsed.WithProgressAsync(Label, totalIterations, ComputeAllAsync, showEta: false);
+            return await parsed.WithProgressAsync(Label, state.Total, ComputeAllAsync, showEta: false);
         }
         catch (OperationCanceledException) when (progressFile is not null)
         {
-            throw progressFile.SaveOnInterrupt($"{state}", state.Done / totalIterations);
+            throw progressFile.SaveOnInterrupt($"{state}", state.Done / state.Total);
         }
 
         async Task<Digest512[]> ComputeAllAsync(ProgressTask bar)
@@ -362,7 +376,7 @@ internal static class LockVerb
             int mismatches = 0;
             while (mismatches <= state.Starts.Length)
             {
-                await hasher.ComputeAsync(state.Pieces, Report, cancellation);
+                await hasher.RunAsync(PieceWork.Of(state), Report, cancellation);
                 int restarted = state.RestartMismatched();
                 if (restarted == 0)
                 {
@@ -370,6 +384,7 @@ internal static class LockVerb
                 }
 
                 mismatches += restarted;
+                hasher.DropGpus();
                 progressFile?.Save($"{state}");
                 parsed.WriteWarning($"the two results differ for {restarted} of {state.Starts.Length} chains, which must be "
                     + "computed again. Test this machine with 'jobnode burnin' before you delete the secret.");
@@ -387,10 +402,13 @@ internal static class LockVerb
         }
     }
 
-    private static LockBuilder CreateState(TimeSpan duration, int copies, int lanes)
+    private static LockBuilder CreateState(TimeSpan duration, int copies, LocalHasher hasher)
     {
-        // Round up to a multiple of the lane count so that all lanes finish together.
-        int count = (MinChains + lanes - 1) / lanes * lanes;
+        // A multiple of the CPU's lanes lets them all finish together. A GPU has so many that both copies share them.
+        int lanes = hasher.TotalLanes;
+        int count = hasher.GpuNames is null
+            ? (MinChains + lanes - 1) / lanes * lanes
+            : Math.Clamp((lanes + copies - 1) / copies, MinChains, TimeLock.MaxChains);
         return new LockBuilder(CreateStarts(count), LockDuration.IterationsPerChain(duration, count), copies);
     }
 

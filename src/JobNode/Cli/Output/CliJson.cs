@@ -40,7 +40,7 @@ internal sealed record ExtendedProof(string Proof, ulong Iterations, double Seco
 internal sealed record SavedBackup(string File, long Bytes, long? Index, string? Digest, int? Jobs, string? Cluster);
 
 /// <summary>Output of <c>burnin --json</c>.</summary>
-internal sealed record BurnInReport(double Seconds, IReadOnlyList<TestedCore> Cores);
+internal sealed record BurnInReport(double Seconds, IReadOnlyList<TestedCore> Cores, IReadOnlyList<TestedGpu> Gpus);
 
 /// <summary>Output of <c>certs --json</c>: the paths of the new files.</summary>
 internal sealed record CreatedCertificate(string Certificate, string Key);

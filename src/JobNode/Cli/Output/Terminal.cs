@@ -6,6 +6,7 @@ using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Client.Platform;
+using JobNode.Hashing.Gpus;
 using JobNode.Platform;
 using JobNode.Settings.Text;
 using Spectre.Console;
@@ -38,6 +39,8 @@ internal static class Terminal
         public string UserData => parsed.Invocation.UserData;
 
         public TimeProvider Time => parsed.Invocation.Time;
+
+        public IGpuDriver? StartGpuDriver(CancellationToken cancellation) => parsed.Invocation.StartGpuDriver(cancellation);
 
         /// <summary>Where to read the answer to a prompt; null if nobody is there to answer.</summary>
         public TextReader? Answers

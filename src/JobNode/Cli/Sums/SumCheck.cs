@@ -5,8 +5,10 @@ using JobNode.Cli.Chains;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
+using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
+using JobNode.Jobs;
 using JobNode.Platform;
 using JobNode.Settings.Text;
 using Microsoft.Win32.SafeHandles;
@@ -21,7 +23,8 @@ internal sealed record SumFlags(bool IsQuiet, bool IsStatusOnly, bool IsStrict, 
 /// <c>jobnode verify --check</c>: reads the files of a <see cref="SumList"/> a chunk at a time, and computes their chains, or the
 /// pieces of their proofs. <see cref="SumReport"/> prints the verdicts.
 /// </summary>
-internal sealed class SumCheck(ParseResult parsed, ApiClient api, VerifyOptions options, SumFlags flags, ProofDirectory? proofs)
+internal sealed class SumCheck(
+    ParseResult parsed, ApiClient api, VerifyOptions options, SumFlags flags, ProofDirectory? proofs, GpuPool gpus)
 {
     /// <summary>A chunk ends once it has this many chains or pieces. On the cluster, each chunk is a batch.</summary>
     private const int ChunkPieces = 1 << 16;
@@ -37,7 +40,11 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient api, VerifyOptions 
     private int _total;
     private int _done;
 
+    /// <summary>The estimated time that the CPU alone would have taken for the chunks so far.</summary>
+    private double _cpuSeconds;
+
     private bool _hasReportedNoProof;
+    private bool _hasNamedGpus;
 
     private KernelCatalog Kernel => field ??= LocalHasher.CreateKernel(options.Isa);
 
@@ -172,13 +179,21 @@ internal sealed class SumCheck(ParseResult parsed, ApiClient api, VerifyOptions 
         }
     }
 
-    private Task ComputeLocallyAsync(SumChunk chunk, ChainPiece[] pieces, ProgressTask bar, CancellationToken cancellation)
+    private async Task ComputeLocallyAsync(SumChunk chunk, ChainPiece[] pieces, ProgressTask bar, CancellationToken cancellation)
     {
         var hasher = new LocalHasher(Kernel, parsed.Time, chunk.Function);
+        _cpuSeconds += hasher.EstimateSeconds(pieces);
+        await hasher.UseGpusAsync(gpus, pieces.Length, _cpuSeconds * _total / (_done + chunk.Lines.Length));
+        if (hasher.GpuNames is { } names && !_hasNamedGpus && !flags.IsStatusOnly)
+        {
+            _hasNamedGpus = true;
+            parsed.WriteNotice($"computing the chains on {names}.");
+        }
 
         // The bar counts the lines of earlier chunks and the unreadable files as computed.
         double skipped = ((_done + chunk.Lines.Length) * chunk.MeanIterations) - pieces.Sum(piece => (double)piece.Left);
-        return hasher.RunAsync(new PieceScheduler(pieces, hasher.TotalLanes, (_, _) => true), Report, cancellation);
+        Digest512[] ends = chunk.ListExpectedEnds();
+        await hasher.RunAsync(PieceWork.Of(pieces) with { IsRightEnd = (i, end) => end == ends[i] }, Report, cancellation);
 
         void Report()
         {

@@ -64,6 +64,13 @@ internal sealed class SumChunk(SumClaim[] claims)
         return _pieces;
     }
 
+    /// <summary>Returns the digest that each of <see cref="CreatePieces"/> should end in.</summary>
+    public Digest512[] ListExpectedEnds() =>
+    [
+        .. claims.Where((claim, line) => NeedsChain(claim, _files[line]!.Value))
+            .SelectMany(claim => claim.Proof?.Points.Skip(1).Select(point => point.Digest) ?? [claim.Line.Digest]),
+    ];
+
     /// <returns>False if the next line has no outcome yet, or there is no next line.</returns>
     public bool TryTakeDecided(out CheckedSum sum)
     {

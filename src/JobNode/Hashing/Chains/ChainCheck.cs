@@ -47,8 +47,7 @@ internal sealed class ChainCheck(ChainProof proof)
         foreach (string[] line in started)
         {
             ref ChainPiece piece = ref Pieces[int.Parse(line[0], CultureInfo.InvariantCulture)];
-            Digest512 digest = Digest512.From(Convert.FromHexString(line[2]));
-            piece = piece with { Done = ulong.Parse(line[1], CultureInfo.InvariantCulture), Digest = digest };
+            piece = piece.WithProgress(line.AsSpan(1));
         }
 
         return true;
@@ -60,7 +59,7 @@ internal sealed class ChainCheck(ChainProof proof)
         int right = FindPiece(i => Pieces[i].Left > 0 || !IsRightEnd(i, Pieces[i].Digest)) ?? Pieces.Length;
         return ChecksummedText.Write(Pieces.Index().Skip(right)
             .Where(piece => piece.Item.Done > proof.Points[piece.Index].Position)
-            .Select(piece => $"{piece.Index} {piece.Item.Done} {piece.Item.Digest}")
+            .Select(piece => $"{piece.Index} {piece.Item.FormatProgress()}")
             .Prepend($"{Header} {right}"));
     }
 

@@ -1,3 +1,4 @@
+using System.Globalization;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -9,7 +10,23 @@ namespace JobNode.Hashing.Chains;
 /// </summary>
 internal readonly record struct ChainPiece(Digest512 Digest, ulong Done, ulong Iterations, HashKind Hash)
 {
+    private const string GpuMark = "gpu";
+
     public ulong Left => Iterations - Done;
+
+    /// <summary>Whether a GPU has computed some of the progress, which must then be repeated if it comes into doubt.</summary>
+    public bool UsedGpu { get; init; }
+
+    /// <summary>The words that save the progress in a file.</summary>
+    public string FormatProgress() => UsedGpu ? $"{Done} {Digest} {GpuMark}" : $"{Done} {Digest}";
+
+    /// <summary>Returns this piece with the progress from <see cref="FormatProgress"/>.</summary>
+    public ChainPiece WithProgress(ReadOnlySpan<string> words) => this with
+    {
+        Done = ulong.Parse(words[0], CultureInfo.InvariantCulture),
+        Digest = Digest512.From(Convert.FromHexString(words[1])),
+        UsedGpu = words is [_, _, GpuMark],
+    };
 
     /// <summary>Converts the piece to the message that the leader and the runners exchange.</summary>
     public ChainState ToMessage(JobId id) =>

@@ -14,10 +14,6 @@ namespace JobNode.Hashing.Chains;
 /// </remarks>
 internal sealed class ClusterLockState
 {
-    /// <summary>Enough for the lanes of a thousand cores. Even as UTF-16, the lock stays below the 8 MiB that unlock reads.
-    /// </summary>
-    public const int MaxChains = 20_000;
-
     /// <summary>How many results in a row must agree.</summary>
     public const int Copies = 2;
 

@@ -18,7 +18,7 @@ internal sealed class LockBuilder
         Starts = starts;
         Iterations = iterations;
         Copies = copies;
-        Pieces = [.. Enumerable.Repeat(starts, copies).SelectMany(all => all).Select(CreatePiece)];
+        Pieces = [.. Enumerable.Range(0, copies * starts.Length).Select(StartOf)];
     }
 
     public Digest512[] Starts { get; }
@@ -31,6 +31,9 @@ internal sealed class LockBuilder
     /// The remaining piece of each chain: all first copies, then all second copies. The caller stores its progress here.
     /// </summary>
     public ChainPiece[] Pieces { get; }
+
+    /// <summary>The iterations of all pieces.</summary>
+    public double Total => (double)Iterations * Pieces.Length;
 
     /// <summary>The total number of iterations computed so far.</summary>
     public double Done => Pieces.Sum(piece => (double)piece.Done);
@@ -49,18 +52,19 @@ internal sealed class LockBuilder
         }
 
         int copies = int.Parse(lines[0][^1], CultureInfo.InvariantCulture);
-        Digest512[] starts = [.. lines[1..].Take(lines.Length / copies).Select(line => ToDigest(line[0]))];
-        var builder = new LockBuilder(starts, ToNumber(lines[0][^2]), copies);
+        Digest512[] starts = [.. lines[1..].Take(lines.Length / copies)
+            .Select(line => Digest512.From(Convert.FromHexString(line[0])))];
+        var builder = new LockBuilder(starts, ulong.Parse(lines[0][^2], CultureInfo.InvariantCulture), copies);
         foreach ((int i, string[] line) in lines[1..].Index())
         {
-            builder.Pieces[i] = builder.Pieces[i] with { Done = ToNumber(line[1]), Digest = ToDigest(line[2]) };
+            builder.Pieces[i] = builder.Pieces[i].WithProgress(line.AsSpan(1));
         }
 
         return builder;
-
-        static Digest512 ToDigest(string hex) => Digest512.From(Convert.FromHexString(hex));
-        static ulong ToNumber(string digits) => ulong.Parse(digits, CultureInfo.InvariantCulture);
     }
+
+    /// <summary>Returns the piece at an index without its progress.</summary>
+    public ChainPiece StartOf(int piece) => TimeLock.CreatePiece(Starts[piece % Starts.Length], 0, Iterations);
 
     /// <summary>Restarts both copies of each chain whose results differ. All pieces must be finished.</summary>
     /// <returns>The number of such chains.</returns>
@@ -70,15 +74,13 @@ internal sealed class LockBuilder
         int[] mismatched = [.. Enumerable.Range(0, Starts.Length).Where(i => Pieces[i].Digest != Pieces[lastCopy + i].Digest)];
         foreach (int chain in mismatched)
         {
-            Pieces[chain] = Pieces[lastCopy + chain] = CreatePiece(Starts[chain]);
+            Pieces[chain] = Pieces[lastCopy + chain] = StartOf(chain);
         }
 
         return mismatched.Length;
     }
 
     public override string ToString() => ChecksummedText.Write(
-        Pieces.Select((piece, i) => $"{Starts[i % Starts.Length]} {piece.Done} {piece.Digest}")
+        Pieces.Select((piece, i) => $"{Starts[i % Starts.Length]} {piece.FormatProgress()}")
             .Prepend($"{Header} {Iterations} {Copies}"));
-
-    private ChainPiece CreatePiece(Digest512 start) => TimeLock.CreatePiece(start, 0, Iterations);
 }

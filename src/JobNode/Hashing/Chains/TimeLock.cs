@@ -37,6 +37,13 @@ internal sealed record TimeLock(
 {
     public const int MaxSecretBytes = 4096;
 
+    /// <summary>Enough for a thousand cores or a large GPU. Even as UTF-16, the lock is below the 8 MiB that unlock reads.
+    /// </summary>
+    public const int MaxChains = 20_000;
+
+    /// <summary>A chain's two lines in the file: its start and its check value.</summary>
+    public const int BytesPerChain = 176;
+
     private const string FormatName = "jobnode-lock 1";
     private const int CheckBytes = 16;
     private const int TagBytes = 32;

@@ -33,6 +33,9 @@ internal sealed record HashBenchmarkRow(
 internal sealed record HashBenchmarkReport(
     string Machine, int Threads, IReadOnlyList<HashBenchmarkRow> Rows, IReadOnlyList<HashBenchmarkRow> Sha256Rows)
 {
+    /// <summary>The OpenCL devices.</summary>
+    public IReadOnlyList<BenchmarkedDevice> Devices { get; init; } = [];
+
     public IReadOnlyList<HashBenchmarkRow> RowsOf(HashFunction function) => function.Kind switch
     {
         HashKind.Sha512 => Rows,

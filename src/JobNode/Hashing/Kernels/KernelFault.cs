@@ -11,8 +11,11 @@ internal sealed record KernelFault(int OneIn)
     /// <summary>The environment variable that enables fault injection.</summary>
     public const string Variable = "JOBNODE_TEST_KERNEL_FAULT";
 
+    /// <summary>The same for the lanes of GPUs.</summary>
+    public const string GpuVariable = "JOBNODE_TEST_GPU_FAULT";
+
     /// <summary>Parses <c>always</c> or <c>1/N</c>. Returns null for a null or empty string.</summary>
-    public static KernelFault? Parse(string? text)
+    public static KernelFault? Parse(string? text, string variable = Variable)
     {
         if (string.IsNullOrEmpty(text))
         {
@@ -31,7 +34,7 @@ internal sealed record KernelFault(int OneIn)
             return new KernelFault(oneIn);
         }
 
-        throw new FormatException($"{Variable} is \"{text}\". Set it to always or 1/200, or unset it.");
+        throw new FormatException($"{variable} is \"{text}\". Set it to always or 1/200, or unset it.");
     }
 
     /// <summary>Returns which of the next chain's bits to flip, or -1 to leave it intact.</summary>

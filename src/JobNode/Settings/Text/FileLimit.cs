@@ -17,12 +17,13 @@ internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
         "Encrypt the file, and lock the key: age-keygen -o key.txt; age -e -i key.txt -o FILE.age FILE; "
         + "jobnode lock key.txt --for 30d -o lock.json");
 
-    /// <summary>A lock takes under 200 bytes per chain, and has up to <see cref="ClusterLockState.MaxChains"/>.</summary>
+    /// <summary>A lock takes under 200 bytes per chain, and has up to <see cref="TimeLock.MaxChains"/>.</summary>
     public static FileLimit Lock { get; } =
         new("a lock", 8 << 20, "Specify the file that 'jobnode lock' wrote, not the one that its secret encrypts");
 
+    /// <summary>A check saves about 160 bytes for each piece that it has started, and GPUs may start all of a list.</summary>
     public static FileLimit Progress { get; } =
-        new("a file of saved progress", 16 << 20, "Move it away to start from the beginning");
+        new("a file of saved progress", 64 << 20, "Move it away to start from the beginning");
 
     public static FileLimit Proof { get; } =
         new("a proof", 16 << 20, "Specify the data that was sent as FILE, and then the text from 'jobnode proof ID'");
