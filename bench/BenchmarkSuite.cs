@@ -17,6 +17,7 @@ internal static class BenchmarkSuite
         new("lengths", "Jobs of every length, compared with a hashlib script", 3, run => new JobLengths(run).RunAsync()),
         new("order", "Mean completion time, compared with the optimal order", 3, ResultOrder.RunAsync),
         new("multibuffer", "Hashing on one core, compared with ipsec-mb and OpenSSL", 5, MultiBuffer.RunAsync),
+        new("gpu", "Hashing on a GPU, compared with hashcat", 1, GpuRace.RunAsync),
         new("peers", "Enqueue throughput and latency, compared with other queues", 3, PeerComparison.RunAsync),
         new("enqueue", "CPU time per enqueue", 5, run => new ClusterBenchmarks(run).EnqueueAsync()),
         new("python", "Calls of the Python and JavaScript libraries, compared with bare HTTPS", 5, LibraryCalls.RunAsync),
@@ -47,7 +48,7 @@ internal static class BenchmarkSuite
 
     /// <summary>These measure only the build under test, or code that is compiled into this program.</summary>
     private static readonly string[] SingleBuildBenchmarks =
-        ["multibuffer", "peers", "growth", "lock", "estimates", "micro", "hash", "hashing"];
+        ["multibuffer", "gpu", "peers", "growth", "lock", "estimates", "micro", "hash", "hashing"];
 
     public static string[] Names => [.. Benchmarks.Select(benchmark => benchmark.Name)];
 
