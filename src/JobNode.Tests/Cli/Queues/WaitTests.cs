@@ -1,8 +1,12 @@
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Cli;
+using JobNode.Cli.Queues;
 using JobNode.Client.Api;
+using JobNode.Client.Platform;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
+using Spectre.Console;
 
 namespace JobNode.Tests.Cli.Queues;
 
@@ -49,6 +53,23 @@ public sealed class WaitTests
     {
         await using FakeNode node = await FakeNode.StartAsync(http => Answer(http, id => JobOf(id, isDone: true)));
         Assert.Equal("r7\n", (await CliRun.OfAsync($"wait 7 --node {node.Address}", ("JOBNODE_BATCH", "b"))).Output);
+    }
+
+    [Theory]
+    [InlineData(1_000_000, "Running, about 50 s left", false)]
+    [InlineData(1_000_000_000_000_000_000, "Running, 5200 iterations of an endless chain", true)]
+    public async Task The_bar_of_an_endless_chain_shows_its_iterations_instead_of_a_fraction(
+        ulong iterations, string description, bool isIndeterminate)
+    {
+        JobView job = new("7", "running", iterations, 200, 0, 50, 0, "", null, null, EarlierIterations: 5000);
+        await using FakeNode node = await FakeNode.StartAsync(http => Answer(http, _ => job));
+        var bar = new ProgressTask(id: 0, "Checking", maxValue: 1);
+        Verb verb = new Verb("wait", "").WithApiAction((parsed, api, cancellation) => Assert.ThrowsAsync<CliException>(
+            () => new JobPoller(parsed, api, [job.Id], bar, timeout: TimeSpan.Zero).WaitAsync(0, cancellation)));
+        var invocation = new VerbInvocation(new LenientClock(), new([])) { StateFolders = StateFolders.None, UserData = "" };
+
+        Assert.Equal(0, await verb.Parse(["--node", node.Address]).InvokeAsync(invocation));
+        Assert.Equal((description, isIndeterminate), (bar.Description, bar.IsIndeterminate));
     }
 
     private static JobView JobOf(int id, bool isDone) =>

@@ -172,7 +172,7 @@ internal static class Terminal
                 [
                     new DescriptionColumn(),
                     new ProgressBarColumn(),
-                    new PercentageColumn(),
+                    new KnownPercentageColumn(),
                     .. showEta ? [new TimeLeftColumn()] : Array.Empty<ProgressColumn>(),
                 ])
                 .StartAsync(async progress =>
@@ -220,12 +220,14 @@ internal static class Terminal
     }
 
     /// <summary>Updates a progress bar with the cluster's estimate, which replaces the one extrapolated from the bar.</summary>
-    public static void Show(this ProgressTask bar, string description, double fraction, double? etaSeconds)
+    /// <remarks>The fraction is null if the work has no end.</remarks>
+    public static void Show(this ProgressTask bar, string description, double? fraction, double? etaSeconds)
     {
         bar.State.Update<bool>(HasOwnEta, _ => true);
         string timeLeft = etaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "";
         bar.Description = Markup.Escape(description + timeLeft);
-        bar.Value = fraction * bar.MaxValue;
+        bar.IsIndeterminate = fraction is null;
+        bar.Value = (fraction ?? 0) * bar.MaxValue;
     }
 
     /// <summary>Formats an estimate for a narrow column, such as ~3 h; empty if there is none.</summary>
@@ -267,6 +269,17 @@ internal static class Terminal
 
         public override IRenderable Render(RenderOptions options, ProgressTask task, TimeSpan deltaTime) =>
             new Markup(Printable.Of(task.Description)) { Overflow = Overflow.Ellipsis };
+    }
+
+    /// <summary>Spectre's column shows 0% for an indeterminate task.</summary>
+    private sealed class KnownPercentageColumn : ProgressColumn
+    {
+        private readonly PercentageColumn _percentage = new();
+
+        public override int? GetColumnWidth(RenderOptions options) => _percentage.GetColumnWidth(options);
+
+        public override IRenderable Render(RenderOptions options, ProgressTask task, TimeSpan deltaTime) =>
+            task.IsIndeterminate ? new Text("") : _percentage.Render(options, task, deltaTime);
     }
 
     private sealed class TimeLeftColumn : ProgressColumn

@@ -31,7 +31,7 @@ internal static class ChainProgress
         ? $"{HumanFormat.DurationFloor(seconds)} of a fast core, by {HumanFormat.Count(ChainDone(job), "iteration")}"
         : null;
 
-    private static bool IsEndless(JobView job) => job.Iterations >= Limits.MinEndlessIterations;
+    public static bool IsEndless(JobView job) => job.Iterations >= Limits.MinEndlessIterations;
 
     private static UInt128 ChainDone(JobView job) => (UInt128)job.EarlierIterations + job.IterationsDone;
 }

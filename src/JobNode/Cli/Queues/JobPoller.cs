@@ -213,8 +213,17 @@ internal sealed class JobPoller(
         bool isPaused = Array.Exists(fresh, view => view.Paused);
         int total = OthersCompleted + _jobs.Length;
         int settled = total - unsettled.Length;
-        double progress = (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / total;
-        bar.Show(DescribeProgress(settled, total, isPaused), progress, fresh.Max(view => view.EtaSeconds));
+        string description = DescribeProgress(settled, total, isPaused);
+        if (total == 1 && fresh is [var only] && ChainProgress.IsEndless(only))
+        {
+            bar.Show($"{description}, {ChainProgress.Describe(only)}", fraction: null, etaSeconds: null);
+        }
+        else
+        {
+            double progress = (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / total;
+            bar.Show(description, progress, fresh.Max(view => view.EtaSeconds));
+        }
+
         if (isPaused && !_hasReportedPause)
         {
             parsed.WriteNotice(DescribePause(paused));

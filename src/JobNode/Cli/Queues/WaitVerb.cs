@@ -118,7 +118,15 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient api, JobSelection s
         {
             string done = $"{Batches.DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} completed"
                 + (batch.Senders?.Count > 0 ? ", more coming" : "");
-            bar.Show(done, batch.Progress, batch.EtaSeconds);
+            if (batch.EndlessIterationsDone is null)
+            {
+                bar.Show(done, batch.Progress, batch.EtaSeconds);
+            }
+            else
+            {
+                bar.Show($"{done}, {ChainProgress.Abbreviate(batch)}", fraction: null, etaSeconds: null);
+            }
+
             bool isPaused = batch.Paused > 0;
             if (isPaused && !wasPaused)
             {
