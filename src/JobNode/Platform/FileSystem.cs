@@ -100,6 +100,11 @@ internal abstract class FileSystem
     /// <summary>Creates a new file that others may read, as far as the umask or the directory allows.</summary>
     public abstract FileStream CreatePublic(string path);
 
+    /// <summary>Gives a new file the mode and the group of another, as far as the system has them and allows that.</summary>
+    public virtual void CopyMode(string source, FileStream file)
+    {
+    }
+
     /// <summary>Renames a file over another one, atomically.</summary>
     public virtual void Replace(string source, string destination) => File.Move(source, destination, overwrite: true);
 

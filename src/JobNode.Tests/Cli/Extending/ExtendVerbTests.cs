@@ -160,6 +160,25 @@ public sealed class ExtendVerbTests : IAsyncLifetime
         Assert.Equal(2, Directory.GetFiles(_directory).Length);
     }
 
+    [Theory]
+    [InlineData("640", false)]
+    [InlineData("664", false)]
+    [InlineData("400", false)]
+    [InlineData("640", true)]
+    public async Task The_proof_keeps_its_mode(string octal, bool isEmpty)
+    {
+        Needs.Unix();
+        var mode = (UnixFileMode)Convert.ToInt32(octal, 8);
+        await File.WriteAllTextAsync(Proof, isEmpty ? "" : ProofOf(1));
+        File.SetUnixFileMode(Proof, mode);
+        await StartAsync();
+        await ExtendAsync();
+        await AdvanceAsync(to: 100);
+        await ExtendAsync();
+
+        Assert.Equal((ProofOf(1, 100), mode), (ReadProof(), File.GetUnixFileMode(Proof)));
+    }
+
     [Fact]
     public async Task A_job_from_enqueue_is_adopted_and_continued_after_its_cancel()
     {

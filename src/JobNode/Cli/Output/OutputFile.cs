@@ -127,18 +127,19 @@ internal sealed class OutputFile
         checkReplacement();
     }
 
-    private PendingFile CreatePending(string tempPath) =>
-        new(FullPath, tempPath, _isSecret || ReplacesPrivateFile() ? FileVisibility.Private : FileVisibility.Public);
-
-    private bool ReplacesPrivateFile()
+    /// <summary>Unless it is a secret, the new file has the permissions of the one that it replaces.</summary>
+    private PendingFile CreatePending(string tempPath)
     {
-        if (Status.Type != FileType.Regular)
+        if (_isSecret || Status.Type != FileType.Regular)
         {
-            return false;
+            return new PendingFile(FullPath, tempPath, _isSecret ? FileVisibility.Private : FileVisibility.Public);
         }
 
-        using FileStream file = UserFile.OpenRead(FullPath);
-        return FileSystem.Current.IsPrivate(file);
+        using FileStream old = UserFile.OpenRead(FullPath);
+        FileVisibility visibility = FileSystem.Current.IsPrivate(old) ? FileVisibility.Private : FileVisibility.Public;
+        var file = new PendingFile(FullPath, tempPath, visibility);
+        FileSystem.Current.CopyMode(FullPath, file.Stream);
+        return file;
     }
 
     /// <summary>A command that was killed before its rename has left a copy, perhaps of a secret.</summary>

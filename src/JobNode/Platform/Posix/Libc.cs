@@ -71,6 +71,9 @@ internal static unsafe partial class Libc
     [LibraryImport(Name, EntryPoint = "lchown", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int ChangeOwner(string path, uint user, uint group);
 
+    [LibraryImport(Name, EntryPoint = "fchown")]
+    public static partial int ChangeOwner(SafeFileHandle file, uint user, uint group);
+
     [LibraryImport(Name, EntryPoint = "umask")]
     public static partial uint Umask(uint mask);
 

@@ -67,6 +67,24 @@ internal abstract unsafe class PosixFileSystem : FileSystem
     public override bool IsPrivate(FileStream file) =>
         (File.GetUnixFileMode(file.SafeFileHandle) & ReadableByOthers) == UnixFileMode.None;
 
+    public override void CopyMode(string source, FileStream file)
+    {
+        const uint SameUser = uint.MaxValue;
+        const UnixFileMode Special = UnixFileMode.SetUser | UnixFileMode.SetGroup | UnixFileMode.StickyBit;
+        try
+        {
+            UnixFileMode mode = File.GetUnixFileMode(source) & ~Special;
+
+            // This fails unless the user is in that group.
+            _ = Libc.ChangeOwner(file.SafeFileHandle, SameUser, FileOwner.Of(source).Group);
+            File.SetUnixFileMode(file.SafeFileHandle, mode);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // File systems such as FAT have no modes. The file is worth more than its mode.
+        }
+    }
+
     public override int Sync(SafeFileHandle file, bool isDataOnly)
     {
         while (!TrySync(file, isDataOnly))
