@@ -63,6 +63,8 @@ internal sealed record ClusterStatus(
 
     public bool HasComputingNode() => Nodes.Any(node => node is { Alive: true, HashThreads: > 0, Quarantine: null });
 
+    public bool HasQuarantinedNode() => Nodes.Any(node => node is { Alive: true, Quarantine: not null });
+
     /// <summary>Returns the quarantines that have outlived their nodes.</summary>
     public IEnumerable<QuarantineView> ListDepartedInQuarantine() =>
         (Quarantines ?? []).ExceptBy(Nodes.Select(node => node.Id), quarantine => quarantine.Node);

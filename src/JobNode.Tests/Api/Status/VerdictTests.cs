@@ -345,6 +345,14 @@ public sealed class VerdictTests
         + "without --threads 0.");
 
     [Fact]
+    public void A_quarantine_that_stops_all_jobs_has_only_its_own_remedy() => AssertVerdict(
+        StatusOf(Node("a", "leader") with { Quarantine = "It miscalculated." }) with { Queue = new(1, 0, 0, 0, 0) },
+        ClusterHealth.Concern,
+        "Needs attention. 1 job to do. The cluster is available. a is quarantined because it computed wrong results. It "
+        + "miscalculated. Lists with earlier results are incomplete. Test its memory, then run 'jobnode members release a'. No "
+        + "node is computing, so jobs make no progress.");
+
+    [Fact]
     public void Without_a_majority_the_unreachable_voters_are_named() => AssertVerdict(
         StatusOf(Node("a"), Unreachable("b"), Unreachable("c")) with { Leader = null },
         ClusterHealth.Down,

@@ -36,7 +36,9 @@ internal static class StatusFindings
         bool hasWork = status.Leader is not null && status.Queue.Pending + status.Queue.Running > 0;
         if (hasWork && !status.HasComputingNode())
         {
-            findings.Add("No node is computing, so jobs make no progress. Start one without --threads 0.");
+            // A quarantine has its own finding, with the remedy.
+            string remedy = status.HasQuarantinedNode() ? "" : " Start one without --threads 0.";
+            findings.Add($"No node is computing, so jobs make no progress.{remedy}");
         }
 
         if (status.FedShare > 0)

@@ -166,7 +166,7 @@ internal sealed class ExtendVerb(ParseResult parsed, ApiClient api, ProofFile fi
 
             if (attempt == StatusAttempts)
             {
-                string remedy = status.Nodes.Any(node => node is { Alive: true, Quarantine: not null })
+                string remedy = status.HasQuarantinedNode()
                     ? $"A node is quarantined. For the remedy, run: jobnode status{ConnectionFlags.Repeat(parsed)}"
                     : "Start one without --threads 0.";
                 throw new CliException($"the chain cannot advance, because no node is computing. {remedy}");
