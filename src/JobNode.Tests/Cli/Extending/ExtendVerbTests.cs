@@ -341,6 +341,33 @@ public sealed class ExtendVerbTests : IAsyncLifetime
         Assert.Equal((code, 2), (run.Code, Directory.GetFiles(_directory).Length));
     }
 
+    [Fact]
+    public async Task A_link_is_refused_in_favor_of_its_target()
+    {
+        Needs.Unix();
+        await File.WriteAllTextAsync(Proof, ProofOf(1));
+        File.CreateSymbolicLink($"{Proof}.link", Proof);
+        CliRun run = await RunAsync($"extend {Input} -o {Proof}.link");
+
+        Assert.Equal(1, run.Code);
+        Assert.EndsWith("Give --output a file's name, such as that of a link's target.\n", run.Errors);
+    }
+
+    [Fact]
+    public async Task Both_remedies_for_a_job_above_the_clusters_limit_work()
+    {
+        string raise = $"config set max-iterations {ChainJob.Endless}";
+        await StartAsync();
+        await RunAsync("config set max-iterations 5000");
+        CliRun refused = await ExtendAsync();
+
+        Assert.Equal(1, refused.Code);
+        Assert.Contains($"Give the chain a lower total with --iterations, or run as an admin: jobnode {raise}\n", refused.Errors);
+        Assert.Equal(Idle, (await ExtendAsync("--iterations 5000")).Errors);
+        await RunAsync(raise);
+        Assert.Equal(Idle, (await ExtendAsync()).Errors);
+    }
+
     private async Task StartAsync(int threads = 0)
     {
         _cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = threads });

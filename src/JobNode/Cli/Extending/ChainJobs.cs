@@ -87,8 +87,17 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
             byte[] line = Encoding.UTF8.GetBytes(
                 $$"""{"digest":"{{digest}}","name":"{{Continuation.NameOf(offset)}}","idempotencyKey":"{{key}}"}""" + "\n");
             var enqueue = new BulkEnqueue(api, proof.Function);
-            await parsed.RetryAsync(
-                () => enqueue.SendAsync(options.Query, line, (_, job) => id = job.Id.ToString(), cancellation), cancellation);
+            try
+            {
+                await parsed.RetryAsync(
+                    () => enqueue.SendAsync(options.Query, line, (_, job) => id = job.Id.ToString(), cancellation), cancellation);
+            }
+            catch (JobNodeException failure) when (failure.Kind == "iterations-invalid")
+            {
+                throw new CliException($"the chain needs a job of {options.Iterations} iterations, which exceeds the cluster's "
+                    + "max-iterations. Give the chain a lower total with --iterations, or run as an admin: "
+                    + $"jobnode config set max-iterations {total}{ConnectionFlags.Repeat(parsed)}");
+            }
 
             // The key of a cancelled job may outlive the job itself.
             JobPage page = await ReadPageAsync($"/jobs?id={id}", cancellation);

@@ -105,8 +105,9 @@ internal sealed class OutputFile
     {
         if (Status.Type is not (FileType.Regular or FileType.Unknown))
         {
-            throw new CliException(
-                $"{Name} is a directory, link, pipe or device. Give --output a file's name, or omit it to use standard output.");
+            bool isRequired = _parsed.CommandResult.Command is Verb { Output.Required: true };
+            string rest = isRequired ? "such as that of a link's target" : "or omit it to use standard output";
+            throw new CliException($"{Name} is a directory, link, pipe or device. Give --output a file's name, {rest}.");
         }
 
         if (Status.IsSameRegularFile(FileSystem.Current.Stat(StandardStream.Error)))
