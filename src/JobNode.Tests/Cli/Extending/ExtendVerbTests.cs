@@ -213,6 +213,22 @@ public sealed class ExtendVerbTests : IAsyncLifetime
         Assert.Equal((ProofOf(1), "extend-from-0"), (ReadProof(), (await ListAsync())[^1].Name));
     }
 
+    [Theory]
+    [InlineData("1e10", "5e9", "5e11", false)]
+    [InlineData("1e15", "1e13", "1e18", false)]
+    [InlineData("never", "5e11", "1e18", true)]
+    public async Task The_clusters_threshold_decides_whether_a_job_may_lend_its_points(
+        string recheck, string iterations, string total, bool isAdopted)
+    {
+        await StartAsync();
+        await RunAsync($"config set recheck {recheck}");
+        await RunAsync($"enqueue {Input} --iterations {iterations} --proof");
+        await CheckpointAsync(await FindUnfinishedAsync(), done: 100, DigestAt(100));
+        await ExtendAsync($"--iterations {total}");
+
+        Assert.Equal(isAdopted ? ProofOf(1, 100) : ProofOf(1), ReadProof());
+    }
+
     [Fact]
     public async Task A_chain_that_waits_behind_other_jobs_is_a_failure()
     {

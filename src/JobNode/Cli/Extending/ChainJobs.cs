@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using JobNode.Api;
+using JobNode.Api.Config;
 using JobNode.Cli.Files;
 using JobNode.Cli.Http;
 using JobNode.Client;
@@ -21,6 +22,9 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
 
     private const int PageSize = 1000;
 
+    /// <summary>Null until the first search.</summary>
+    private RecheckRule? _recheck;
+
     public static string BatchOf(ChainProof proof) => $"extend-{proof.Function.Format(proof.Points[0].Digest)[..16]}";
 
     /// <summary>
@@ -30,6 +34,7 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
     /// <returns>The jobs, oldest first.</returns>
     public async Task<ChainJob[]> FindAsync(ChainProof proof, ulong total, CancellationToken cancellation)
     {
+        RecheckRule recheck = _recheck ??= await ReadRecheckAsync(cancellation);
         List<ChainJob> found = [];
         HashSet<string> seen = [];
         string[] filters = [$"batch={BatchOf(proof)}", $"state={JobStates.Running}", "order=first-sent"];
@@ -40,7 +45,8 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
             {
                 string from = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
                 JobPage page = await ReadPageAsync($"/jobs?{filter}&limit={PageSize}{from}", cancellation);
-                IEnumerable<JobView> candidates = page.Jobs.Where(job => IsCandidate(job, proof, total) && seen.Add(job.Id));
+                IEnumerable<JobView> candidates =
+                    page.Jobs.Where(job => IsCandidate(job, proof, total, recheck) && seen.Add(job.Id));
                 foreach (JobView[] chunk in candidates.Chunk(ApiClient.MaxConcurrentRequests))
                 {
                     ChainJob?[] jobs = await Task.WhenAll(chunk.Select(job => ReadAsync(job, proof, cancellation)));
@@ -127,7 +133,7 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
         return offset <= Limits.MaxIterations - job.Iterations ? offset : null;
     }
 
-    private static bool IsCandidate(JobView job, ChainProof proof, ulong total)
+    private static bool IsCandidate(JobView job, ChainProof proof, ulong total, RecheckRule recheck)
     {
         if (!job.Proof || job.Hash != proof.Function.Name)
         {
@@ -137,9 +143,24 @@ internal sealed class ChainJobs(ParseResult parsed, ApiClient api)
         bool mayMatter = job.State is JobStates.Pending or JobStates.Running || job.IterationsDone >= proof.Iterations;
 
         // A job that is computed only once must not lend its points to a chain that is rechecked.
-        var recheck = new RecheckRule(RecheckThreshold.Default);
         bool isSafe = job.Rechecked || recheck.Covers(job.Iterations, proof.Function) || !recheck.Covers(total, proof.Function);
         return FindOffset(job, proof) is not null || (mayMatter && isSafe && job.Iterations >= MinAdoptedIterations);
+    }
+
+    /// <summary>Only an admin may read the setting, and a leader of 0.35 lacks it. The default then stands in.</summary>
+    private async Task<RecheckRule> ReadRecheckAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            List<SettingView> settings = await parsed.RetryAsync(
+                () => api.GetAsync("/config", ApiJson.Default.ListSettingView, cancellation), cancellation);
+            string text = settings.Find(setting => setting.Name == "recheck")?.Value ?? "";
+            return new RecheckRule(RecheckThreshold.Parse(text, out _) ?? RecheckThreshold.Default);
+        }
+        catch (JobNodeException failure) when (!failure.IsTransient)
+        {
+            return new RecheckRule(RecheckThreshold.Default);
+        }
     }
 
     private Task<JobPage> ReadPageAsync(string path, CancellationToken cancellation) =>
