@@ -230,6 +230,20 @@ public sealed class ExtendVerbTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_second_endless_job_of_the_chain_is_cancelled_although_the_batch_has_one_that_continues()
+    {
+        await StartAsync();
+        await using var worker = new IdleWorker(Cluster);
+        await ExtendAsync();
+        await RunAsync($"enqueue {Input} --iterations 1e18 --proof");
+        await Wait.UntilAsync(
+            async () => await ListAsync() is [{ State: JobStates.Running }, { State: JobStates.Running }], () => "both jobs run");
+        await ExtendAsync();
+
+        Assert.Equal([JobStates.Running, JobStates.Cancelled], (await ListAsync()).Select(job => job.State));
+    }
+
+    [Fact]
     public async Task A_chain_that_waits_behind_other_jobs_is_a_failure()
     {
         await StartAsync(threads: 1);

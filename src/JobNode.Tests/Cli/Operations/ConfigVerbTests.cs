@@ -46,6 +46,17 @@ public sealed class ConfigVerbTests
     }
 
     [Fact]
+    public async Task A_setting_that_the_leader_does_not_know_asks_for_an_upgrade()
+    {
+        await using FakeNode node =
+            await FakeNode.StartAsync(_ => """[{"name":"retention","value":"1d","stored":false,"overruled":[]}]""");
+        CliRun run = await node.RunAsync("config get recheck");
+
+        Assert.Equal((1, ""), (run.Code, run.Output));
+        Assert.Equal("jobnode: the leader is too old to have the setting recheck. Upgrade the cluster.\n", run.Errors);
+    }
+
+    [Fact]
     public async Task The_flags_of_both_retentions_accept_never()
     {
         NodeOptions options = (await CliRun.OfAsync("serve --retention never --retention-unpulled never")).Served!;

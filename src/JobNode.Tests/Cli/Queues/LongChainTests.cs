@@ -1,5 +1,7 @@
+using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Jobs;
+using JobNode.Raft;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli.Queues;
@@ -116,6 +118,20 @@ public sealed class LongChainTests(OneNode node) : IClassFixture<OneNode>, IDisp
 
         Assert.Equal((isRechecked, isRechecked), (job.Rechecked, details.Contains("rechecked", StringComparison.Ordinal)));
         Assert.False((await node.ReadAsync(id)).Rechecked);
+    }
+
+    [Theory]
+    [InlineData(LogProtocol.Rechecks - 1, false)]
+    [InlineData(LogProtocol.Rechecks, true)]
+    public async Task A_running_job_is_rechecked_only_if_its_node_can_do_that(uint protocol, bool isRechecked)
+    {
+        await using var own = new OneNode();
+        await own.InitializeAsync();
+        await using var worker = new IdleWorker(own.Cluster, protocol);
+        string id = await own.EnqueueAsync("sums", "iterations=1e12");
+        await Wait.UntilAsync(async () => (await own.ReadAsync(id)).State == JobStates.Running, () => "the job runs");
+
+        Assert.Equal(isRechecked, (await own.ReadAsync(id)).Rechecked);
     }
 
     public void Dispose() => _directory.Dispose();
