@@ -57,8 +57,15 @@ internal sealed class Lanes(params ChainLanes[] kernels)
     public void SwitchTo(HashFunction function, bool isChecking = false)
     {
         Invariant.That(Active == 0, "only empty lanes change their function");
+
+        // A pass of checks has one time limit, however often it changes the function.
+        bool continuesPass = IsChecking && isChecking;
+        if (!continuesPass)
+        {
+            Slice = TimeSpan.Zero;
+        }
+
         Function = function;
-        Slice = isChecking && IsChecking ? Slice : TimeSpan.Zero;
         IsChecking = isChecking;
     }
 

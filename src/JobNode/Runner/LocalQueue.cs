@@ -10,7 +10,7 @@ namespace JobNode.Runner;
 /// <summary>
 /// Divides this node's jobs among its hash threads, which exchange them in batches, under a lock that is held for microseconds.
 /// </summary>
-internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJobs(lanesOf)
+internal class LocalQueue : HeldJobs
 {
     /// <summary>The virtual time per thread that a function can save up while it cannot use its share.</summary>
     private const double MaxCreditSeconds = 2;
@@ -24,12 +24,22 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     private readonly WaitingChains[] _waiting = [.. FunctionShares.Equal.Select(share => new WaitingChains { Share = share })];
 
     /// <summary>Each thread's <see cref="Lanes"/>, as of its last exchange.</summary>
-    private readonly (HashFunction? Function, int Active, int Busy)[] _threads = new (HashFunction?, int, int)[threads];
+    private readonly (HashFunction? Function, int Active, int Busy)[] _threads;
+
+    private readonly Checks _checks;
 
     /// <summary>The time that all threads together have hashed since they last flushed their results.</summary>
     private TimeSpan _sinceFlush;
     private volatile int _waitingCount;
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
+
+    public LocalQueue(int threads, Func<HashFunction, int> lanesOf)
+        : base(lanesOf)
+    {
+        _threads = new (HashFunction?, int, int)[threads];
+        _checks = new Checks(threads, isIdle: thread => _threads[thread].Active == 0, IsNarrow);
+        WakeEvents = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
+    }
 
     public int LanesBusy => _threads.Sum(thread => thread.Busy);
 
@@ -49,16 +59,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     }
 
     /// <inheritdoc cref="Checks.Miscalculations"/>
-    public ChannelReader<bool> Miscalculations
-    {
-        get
-        {
-            lock (Gate)
-            {
-                return Checks.Miscalculations;
-            }
-        }
-    }
+    public ChannelReader<bool> Miscalculations => _checks.Miscalculations;
 
     protected bool HasWaiting => _waitingCount > 0;
 
@@ -66,10 +67,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
     /// Each thread has an event, which is signaled when it is idle and a chain is waiting. SemaphoreSlim spins before it blocks,
     /// which would cost 3% of the CPU time of a tiny job.
     /// </summary>
-    protected AutoResetEvent[] WakeEvents { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
-
-    /// <summary>It is created on first use, so read it only under the lock.</summary>
-    private Checks Checks => field ??= new Checks(_threads.Length, isIdle: thread => _threads[thread].Active == 0, IsNarrow);
+    protected AutoResetEvent[] WakeEvents { get; }
 
     public override void SetShares(IReadOnlyList<double> shares)
     {
@@ -126,7 +124,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             lanes.Work = default;
             if (lanes.IsChecking)
             {
-                Checks.CompareEnded(lanes).ForEach(Settle);
+                _checks.CompareEnded(lanes).ForEach(Settle);
                 Flush();
             }
             else
@@ -136,7 +134,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
 
             Charge(lanes);
-            if (Checks.FindDue(thread, lanes, HasWaiting) is { } function)
+            if (_checks.FindDue(thread, lanes, HasWaiting) is { } function)
             {
                 TakeChecks(thread, lanes, function);
             }
@@ -196,7 +194,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
         }
 
-        if (Checks.FindIdleThread() is { } checker)
+        if (_checks.FindIdleThread() is { } checker)
         {
             WakeEvents[checker].Set();
         }
@@ -214,7 +212,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             lanes.SwitchTo(function, isChecking: true);
         }
 
-        Checks.Fill(thread, lanes);
+        _checks.Fill(thread, lanes);
     }
 
     private void PublishRunning(int thread, Lanes lanes)
@@ -229,7 +227,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
             }
             else if (chain.Unconfirmed is { HasWholePiece: true })
             {
-                Checks.Cut(thread, lanes, chain);
+                _checks.Cut(thread, lanes, chain);
             }
         }
     }
@@ -403,7 +401,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
 
     private void OnLeftLane(int thread, Lanes lanes, Chain chain)
     {
-        Checks.Cut(thread, lanes, chain);
+        _checks.Cut(thread, lanes, chain);
         Settle(chain);
     }
 
@@ -414,7 +412,7 @@ internal class LocalQueue(int threads, Func<HashFunction, int> lanesOf) : HeldJo
         {
             if (work.HasChecks)
             {
-                Checks.Park(chain);
+                _checks.Park(chain);
                 return;
             }
 
