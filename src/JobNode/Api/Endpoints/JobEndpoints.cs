@@ -397,7 +397,7 @@ internal static class JobEndpoints
             Secret: isWithheld,
             Rechecked: isRechecked,
             EarlierIterations: earlier,
-            ProvenSeconds: job.HasProof ? ((double)earlier + done) / function.ReferenceRate : null);
+            ProvenSeconds: job.HasProof ? ProvenTime.SecondsOf((double)earlier + done, function) : null);
     }
 
     /// <summary>A job with its label and its client's name, which is null if unknown.</summary>

@@ -178,7 +178,7 @@ internal sealed class ExtendVerb(ParseResult parsed, ApiClient api, ProofFile fi
 
     private void Report(ChainProof proof, ulong before, JobView? runner)
     {
-        double seconds = proof.Iterations / proof.Function.ReferenceRate;
+        double seconds = ProvenTime.SecondsOf(proof.Iterations, proof.Function);
         var report = new ExtendedProof(
             file.Name, proof.Iterations, seconds, proof.Iterations - before, Finished: proof.Iterations == total, runner?.Id);
         if (parsed.AsJson)
