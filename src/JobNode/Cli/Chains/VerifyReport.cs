@@ -1,3 +1,4 @@
+using JobNode.Api;
 using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
@@ -30,7 +31,7 @@ internal static class VerifyReport
     public static string OfTime(ChainProof proof)
     {
         double rate = proof.Function.ReferenceRate;
-        double seconds = proof.Iterations / rate;
+        double seconds = ProvenTime.SecondsOf(proof.Iterations, proof.Function);
         string time = (seconds < 1 ? "" : "about ") + HumanFormat.DurationFloor(seconds);
         return $"\nThat takes {time} at {rate / 1e6:F0} million iterations per second, the reference rate of a fast core.";
     }
