@@ -17,7 +17,6 @@ internal static class InterruptedRun
             Error = TextWriter.Synchronized(errors),
             StateFolders = StateFolders.None,
             UserData = userData,
-            StartGpuDriver = _ => null,
             EnableDefaultExceptionHandler = false,
             ProcessTerminationTimeout = null,
         };

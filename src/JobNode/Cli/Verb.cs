@@ -120,7 +120,7 @@ internal sealed class VerbInvocation(TimeProvider time, Variables variables) : I
     public required string UserData { get; init; }
 
     /// <inheritdoc cref="CommandLine.StartGpuDriver"/>
-    public required Func<CancellationToken, IGpuDriver?> StartGpuDriver { get; init; }
+    public Func<CancellationToken, IGpuDriver?> StartGpuDriver { get; init; } = _ => null;
 
     /// <inheritdoc cref="CommandLine.Answers"/>
     public TextReader? Answers { get; init; }

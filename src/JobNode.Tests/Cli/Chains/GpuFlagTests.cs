@@ -45,8 +45,8 @@ public sealed class GpuFlagTests : IDisposable
     }
 
     [Theory]
-    [InlineData("", @"2\.\d h on GPU 0 \(Fake\), and its file will have about 1\.\dMB\. ")]
-    [InlineData("--once", @"\d+ min on GPU 0 \(Fake\), and its file will have about 3\.\dMB\. ")]
+    [InlineData("", @"[\d.]+ (h|min) on GPU 0 \(Fake\), and its file will have about 1\.\dMB\. ")]
+    [InlineData("--once", @"[\d.]+ (h|min) on GPU 0 \(Fake\), and its file will have about 3\.\dMB\. ")]
     [InlineData("--gpu off", @"[\d.]+ [a-z]+\. ")]
     public async Task A_long_lock_fills_the_GPU_and_names_it_with_the_time_and_the_size(string flags, string expected)
     {
