@@ -141,4 +141,24 @@ public sealed class DashboardListTests
         await Expect(open.Page.GetByText("No recent events")).ToBeVisibleAsync();
         open.AssertNoErrors();
     }
+
+    [Fact]
+    public async Task A_slow_response_does_not_move_the_drop_zone()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.HasBatch = false;
+        node.Status = node.Status with { Queue = new(0, 0, 0, 0, 0) };
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        ILocator sample = open.Button("Try a sample job");
+        await Expect(sample).ToBeVisibleAsync();
+        float top = (await sample.BoundingBoxAsync())!.Y;
+
+        var mayRespond = new TaskCompletionSource();
+        node.BeforeStatus = () => mayRespond.Task;
+        await Expect(open.Heading).ToHaveTextAsync("Slow to respond.");
+        float topWhileSlow = (await sample.BoundingBoxAsync())!.Y;
+        mayRespond.SetResult();
+
+        Assert.Equal(top, topWhileSlow);
+    }
 }
