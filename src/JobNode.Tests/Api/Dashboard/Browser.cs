@@ -153,6 +153,16 @@ internal sealed class OpenPage : IAsyncDisposable
 
     public ILocator Row(string text) => Page.GetByRole(AriaRole.Row).Filter(new() { HasText = text });
 
+    /// <summary>
+    /// Waits for a long list. A locator visits every element on each poll, and on a busy machine that starves the page's refresh.
+    /// </summary>
+    public async Task ExpectJobRowsAsync(int count)
+    {
+        await Page.WaitForFunctionAsync(
+            "count => document.getElementById('jobs').tBodies[0].rows.length === count", count, new() { PollingInterval = 100 });
+        Assert.Equal(count, await Names.CountAsync());
+    }
+
     /// <summary>Opens the same address in a new tab, which shares this one's connections and is closed with it.</summary>
     public async Task<OpenPage> DuplicateAsync()
     {

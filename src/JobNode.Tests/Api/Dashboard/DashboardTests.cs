@@ -129,13 +129,13 @@ public sealed class DashboardTests
         await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#active");
         foreach (int shown in (int[])[25, 100, 400])
         {
-            await Expect(open.Names).ToHaveCountAsync(shown);
+            await open.ExpectJobRowsAsync(shown);
             await open.Button("Show more").ClickAsync();
         }
 
-        await Expect(open.Names).ToHaveCountAsync(1100);
+        await open.ExpectJobRowsAsync(1100);
         node.Change(node.Jobs[1099].Id, "completed", Digest);
-        await Expect(open.Names).ToHaveCountAsync(1099);
+        await open.ExpectJobRowsAsync(1099);
         await open.Button("Download").ClickAsync();
         Assert.Equal(1 + 1099, (await open.DownloadAsync("CSV")).Split("\r\n", StringSplitOptions.RemoveEmptyEntries).Length);
         open.AssertNoErrors();
