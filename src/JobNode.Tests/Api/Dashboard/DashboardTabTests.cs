@@ -22,7 +22,8 @@ public sealed class DashboardTabTests
         using var folder = new UploadDirectory("films/0");
         for (int file = 0; file < Files; file++)
         {
-            File.WriteAllBytes(folder.PathOf($"films/{file}"), new byte[2_000_000]);
+            // The first file outlasts the throttling. The others are just large enough to be uploaded.
+            File.WriteAllBytes(folder.PathOf($"films/{file}"), new byte[file == 0 ? 1_000_000 : 140_000]);
         }
 
         using var certificates = new CertificateFolder();
@@ -35,6 +36,9 @@ public sealed class DashboardTabTests
         {
             // A tab lists jobs only if its first read finds no batch.
             await Expect(tab.Page.Locator("[data-view=all]")).ToHaveAttributeAsync("aria-pressed", "true");
+
+            // A tab whose first status arrives after the send opens on "My work" instead.
+            await Expect(tab.Button("Try a sample job")).ToBeVisibleAsync();
         }
 
         ICDPSession link = await sender.Page.Context.NewCDPSessionAsync(sender.Page);
@@ -53,9 +57,17 @@ public sealed class DashboardTabTests
         }
 
         await Expect(sender.Runs).ToContainTextAsync($"0 of {Files} files");
+
+        // All tabs take turns at three reads, so on a slow node each of the sender's would wait for a round of the others'.
+        foreach (OpenPage tab in others)
+        {
+            tab.AssertNoErrors();
+            await tab.Page.CloseAsync();
+        }
+
         await LimitUploadsAsync(bytesPerSecond: -1);
         await Expect(sender.BatchCount).ToHaveTextAsync($"{Files} of {Files} completed");
-        Assert.All([sender, .. others], tab => tab.AssertNoErrors());
+        sender.AssertNoErrors();
 
         Task LimitUploadsAsync(int bytesPerSecond) => link.SendAsync("Network.emulateNetworkConditions", new()
         {
