@@ -7,7 +7,10 @@ using static Microsoft.Playwright.Assertions;
 namespace JobNode.Tests.Api.Dashboard;
 
 /// <summary>More tabs than the six connections that a browser opens to a node.</summary>
+/// <remarks>The tabs' reads take turns, so beside other tests their delays add up to a timeout. These tests run alone.</remarks>
 [SystemTest(Browser.Program)]
+[Collection(nameof(DashboardTabTests))]
+[CollectionDefinition(nameof(DashboardTabTests), DisableParallelization = true)]
 public sealed class DashboardTabTests
 {
     private const int Tabs = 8;
