@@ -3,6 +3,7 @@ using System.CommandLine.Parsing;
 using System.Numerics;
 using JobNode.Client.Settings;
 using JobNode.Hashing;
+using JobNode.Hashing.Gpus;
 using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 using JobNode.Settings.Text;
@@ -104,6 +105,22 @@ internal static class Flags
             },
             HashFunction.List(function => function.Name));
         option.CompletionSources.Add(names);
+        return option;
+    }
+
+    public static Option<GpuChoice?> Gpus(string description)
+    {
+        Option<GpuChoice?> option = Value<GpuChoice>(
+            "--gpu",
+            "auto|off|N[,N]",
+            description,
+            (string text, out string? hint) =>
+            {
+                hint = null;
+                return GpuChoice.Parse(text);
+            },
+            $"auto, off, or numbers of up to {GpuChoice.MaxDevices} devices, such as 0 or 0,1");
+        option.CompletionSources.Add("auto", "off");
         return option;
     }
 

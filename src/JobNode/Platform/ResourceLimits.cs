@@ -17,6 +17,17 @@ internal static unsafe class ResourceLimits
     /// <summary>The portable build keeps each of its assemblies open.</summary>
     private static long MinOpenFiles => RuntimeFeature.IsDynamicCodeSupported ? 512 : 64;
 
+    /// <summary>Linux ignores a limit of 0 if it pipes dumps to a program, but takes one byte to mean none at all.</summary>
+    public static void ForbidCoreDumps()
+    {
+        ulong* softAndHard = stackalloc ulong[] { 1, 1 };
+        if (!OperatingSystem.IsWindows())
+        {
+            // This fails only if the hard limit is 0 already.
+            _ = Libc.SetLimit(resource: 4, softAndHard);
+        }
+    }
+
     public static int CountOpenFiles()
     {
         using Process? self = OperatingSystem.IsWindows() ? Process.GetCurrentProcess() : null;

@@ -41,7 +41,8 @@ public sealed class GpuFlagTests : IDisposable
     public async Task Without_OpenCL_the_error_names_the_variable_and_says_what_to_install()
     {
         CliRun run = await CliRun.OfAsync("burnin", ("JOBNODE_GPU", "0"));
-        Assert.Contains("JOBNODE_GPU names OpenCL device 0, which does not exist. This machine has none. Install", run.Errors);
+        Assert.Contains("JOBNODE_GPU names OpenCL device 0, which does not exist. This machine has none.", run.Errors);
+        Assert.Contains(JobNode.Platform.OpenClLoader.FindMissingStep(), run.Errors);
     }
 
     [Theory]
@@ -61,6 +62,21 @@ public sealed class GpuFlagTests : IDisposable
         var machine = new FakeGpus { BeforeList = () => throw new GpuException("it hangs") };
         CliRun run = await CliRun.WithGpusAsync(machine, $"lock {Secret} --for 30d");
         Assert.Matches("^jobnode: the GPUs cannot be listed: it hangs. .* CPU.*\njobnode: creating this lock takes", run.Errors);
+    }
+
+    [Fact]
+    public async Task A_lock_that_was_begun_on_the_CPU_says_that_a_new_one_would_be_faster()
+    {
+        var month = new LockBuilder([.. Enumerable.Repeat(HashFunction.Sha512.Hash([]), 100)], 200_000UL * 86_400 * 30, 2);
+        await File.WriteAllTextAsync($"{_directory}/progress", $"{month}");
+        var machine = new FakeGpus(FakeGpus.Device(0, units: 132))
+        {
+            SecondsPerStep = 1.3e-6,
+            BeforeCall = () => throw new OperationCanceledException("Ctrl-C"),
+        };
+        (_, _, string errors, _) =
+            await CliRun.WithGpusAsync(machine, $"lock {Secret} --for 30d --gpu 0 --progress-file {_directory}/progress");
+        Assert.Matches(@"too few chains to fill a GPU\. A new one takes about [\d.]+ (h|min) on GPU 0 .* delete ", errors);
     }
 
     [Fact]
@@ -88,7 +104,7 @@ public sealed class GpuFlagTests : IDisposable
         CliRun run = await CliRun.WithGpusAsync(machine, $"lock {Secret} --for 1s --gpu 0 --progress-file {_directory}/progress");
         Assert.Contains("differ for 1 of 100 chains", run.Errors);
         Assert.Equal("the secret"u8, TimeLock.Parse(run.Output).Decrypt(Vectors.Compute(state.StartOf(99))));
-        Assert.Equal(2, machine.Calls.Count);
+        Assert.Single(machine.Calls);
     }
 
     [Theory]

@@ -88,11 +88,36 @@ public sealed class GpuWorkTests
         {
             AfterCall = (call, lanes) => Spoil(call == 5 ? lanes : lanes[..(call == 1 ? 1 : 0)]),
         };
-        ChainPiece[] pieces = CreatePieces(200, 1500);
+        ChainPiece[] pieces = CreatePieces(200, 2100);
         pieces[0] = pieces[0] with { Iterations = 10 };
         await RunAsync(machine, choice, PieceWork.Of(pieces));
         Assert.All(_failures, failure => Assert.EndsWith("it has miscalculated", failure));
         Assert.NotEmpty(_failures);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Two_copies_keep_the_progress_of_a_GPU_unless_it_repeats_its_mistake(bool isRepeated)
+    {
+        var machine = new FakeGpus(FakeGpus.Device(0))
+        {
+            AfterCall = (call, lanes) => Spoil(call == 2 || (call == 3 && isRepeated) ? lanes : default),
+        };
+        var state = new LockBuilder([.. CreatePieces(10, 0).Select(piece => piece.Digest)], 1000, copies: 2);
+        await RunAsync(machine, "0", PieceWork.Of(state));
+        Assert.All(state.Pieces, piece => Assert.Equal(!isRepeated, piece.UsedGpu));
+    }
+
+    [Fact]
+    public async Task A_lone_piece_moves_on_if_the_first_of_two_named_devices_fails()
+    {
+        var machine = new FakeGpus(FakeGpus.Device(0), FakeGpus.Device(1))
+        {
+            AfterCall = (call, lanes) => Spoil(call == 1 ? lanes : default),
+        };
+        await RunAsync(machine, "0,1", PieceWork.Of(CreatePieces(1, 1000)));
+        Assert.Equal(2, machine.Calls.DistinctBy(call => call.Device).Count());
     }
 
     [Fact]
@@ -103,7 +128,7 @@ public sealed class GpuWorkTests
         LockBuilder resumed = LockBuilder.Parse($"{saved}")!;
         var machine = new FakeGpus(FakeGpus.Device(0)) { AfterCall = (_, lanes) => Spoil(lanes) };
         await RunAsync(machine, "0", PieceWork.Of(resumed));
-        Assert.Single(machine.Calls);
+        Assert.Single(_failures);
     }
 
     [Theory]

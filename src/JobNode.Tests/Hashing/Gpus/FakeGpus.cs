@@ -13,7 +13,7 @@ internal sealed class FakeGpus(params GpuInfo[] devices)
     private int _stopped;
     private int _calls;
 
-    /// <summary>The time of a step while each compute unit has one work group at most. A call then has 200 steps.</summary>
+    /// <summary>The time of a step while each compute unit has one work group at most. A launch then has 50 steps.</summary>
     public double SecondsPerStep { get; set; } = 1e-3;
 
     /// <summary>Runs before a listing.</summary>
@@ -21,6 +21,9 @@ internal sealed class FakeGpus(params GpuInfo[] devices)
 
     /// <summary>Runs before a kernel's source is compiled.</summary>
     public Action<string>? BeforeBuild { get; init; }
+
+    /// <summary>Runs before each call that is no self-test and no timing.</summary>
+    public Action? BeforeCall { get; init; }
 
     /// <summary>Gets the number of each call that is no self-test and no timing, from 1, and its finished lanes.</summary>
     public Action<int, Memory<GpuLane>>? AfterCall { get; init; }
@@ -68,11 +71,16 @@ internal sealed class FakeGpus(params GpuInfo[] devices)
         {
             (GpuInfo device, string source) = _kernels[kernel];
             double groupsPerUnit = Math.Ceiling(lanes.Length / (double)(OpenClDriver.GroupLanes * device.ComputeUnits));
-            double secondsPerStep = machine.SecondsPerStep * groupsPerUnit / (source.StartsWith("#define NVIDIA") ? 1.25 : 1);
+            double secondsPerStep = machine.SecondsPerStep * groupsPerUnit / (source.Contains("#define NVIDIA") ? 1.25 : 1);
             bool isTiming = lanes.Span[0].Digest == default;
             if (isTiming)
             {
                 return lanes.Span[0].Steps * secondsPerStep;
+            }
+
+            if (_tested.Contains(kernel))
+            {
+                machine.BeforeCall?.Invoke();
             }
 
             ulong maxSteps = lanes.ToArray().Max(lane => lane.Steps);

@@ -19,13 +19,30 @@ public sealed class GpuTests
         var machine = new FakeGpus(Nvidia)
         {
             BrokenKernel = wrong == "" ? null : wrong,
-            BeforeBuild = source => _ = rejected != "" && source.StartsWith(rejected) ? throw new GpuException("no") : 0,
+            BeforeBuild = source => _ = rejected != "" && source.Contains(rejected) ? throw new GpuException("no") : 0,
         };
         List<string> failures = [];
         using GpuPool pool = machine.CreatePool("auto", failures);
         Gpu gpu = Assert.Single(await pool.PrepareAsync(HashFunction.Sha256));
         Assert.Equal(expected, string.Join(' ', gpu.KernelsOf(HashFunction.Sha256).Select(kernel => kernel.Name)));
         Assert.Equal(expected == "" ? 1 : 0, failures.Count);
+    }
+
+    [Theory]
+    [InlineData("ulong word")]
+    [InlineData("uint word")]
+    public async Task A_kernel_that_crashes_the_driver_leaves_the_plain_ones_on_a_new_driver(string function)
+    {
+        var machine = new FakeGpus(Nvidia)
+        {
+            BeforeBuild = source => _ = source.Contains("#define NVIDIA") && source.Contains($"typedef {function}")
+                ? throw new GpuException("it has died") { IsFatal = true }
+                : 0,
+        };
+        using GpuPool pool = machine.CreatePool("auto");
+        Gpu gpu = Assert.Single(await pool.PrepareAllAsync());
+        Assert.Equal(["plain", "plain"], HashFunction.All.SelectMany(gpu.KernelsOf).Select(kernel => kernel.Name));
+        Assert.Equal((2, 1, 2), (machine.Started, machine.Running, gpu.Dropped.Count));
     }
 
     [Fact]

@@ -41,6 +41,15 @@ public sealed class OpenClTests
             driver.Run(kernel, lanes, stepsPerLaunch: (uint)random.Next(1, 50));
             Assert.Equal(expected, lanes);
         }
+
+        // Calls that follow each other at once must not share memory.
+        GpuLane[] resting = [.. Enumerable.Repeat(new GpuLane(function.Hash([]), 0), 20_000)];
+        for (int call = 0; call < 30; call++)
+        {
+            driver.Run(kernel, resting, stepsPerLaunch: 1);
+        }
+
+        Assert.Equal([new GpuLane(function.Hash([]), 0)], resting.Distinct());
     }
 
     [Theory]
@@ -56,13 +65,14 @@ public sealed class OpenClTests
     }
 
     [Fact]
-    public async Task The_drivers_process_ends_when_its_pipes_close_as_they_do_when_the_parent_dies()
+    public async Task The_drivers_process_dumps_no_core_and_ends_when_its_pipes_close_as_at_the_parents_death()
     {
         int process;
         using (DriverProcess driver = StartDriver())
         {
             Assert.NotEmpty(driver.ListDevices());
             process = driver.ProcessId;
+            Assert.Matches(@"Max core file size +[01] +[01] ", await File.ReadAllTextAsync($"/proc/{process}/limits"));
         }
 
         await AwaitEndAsync(process);

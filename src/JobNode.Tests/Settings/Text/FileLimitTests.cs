@@ -16,7 +16,7 @@ public sealed class FileLimitTests : IDisposable
     [Theory]
     [InlineData("unlock FILE", 1, "a lock has at most 8 MiB")]
     [InlineData("lock FILE --for 1s", 2, "a secret to lock has at most 4 KiB")]
-    [InlineData("lock SMALL --for 1s --progress-file FILE", 1, "a file of saved progress has at most 16 MiB")]
+    [InlineData("lock SMALL --for 1s --progress-file FILE", 1, "a file of saved progress has at most 64 MiB")]
     [InlineData("verify SMALL --iterations 5 --proof-file FILE", 2, "a proof has at most 16 MiB")]
     [InlineData("verify FILE --step 5", 2, "a list of digests has at most 16 MiB")]
     [InlineData("status --token-file FILE", 1, "a token file has at most 16 MiB")]

@@ -68,10 +68,10 @@ internal static class BenchVerb
             }
         }
 
-        if (gpus.Devices.Count == 0 && gpus.Choice != GpuChoice.Off && !gpus.HasFailedToList)
+        if (gpus.Devices.Count == 0 && gpus.Choice != GpuChoice.Off && gpus.ListingFailure is null)
         {
             await parsed.Out.WriteLineAsync(
-                Terminal.Format(parsed.Out, "", $"No GPU was found. {OpenClLoader.Advice}"), CancellationToken.None);
+                Terminal.Format(parsed.Out, "", $"No GPU was found. {OpenClLoader.FindMissingStep()}"), CancellationToken.None);
         }
     }
 

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
-using JobNode.Hashing;
 using JobNode.Hashing.Diagnostics;
 using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
@@ -34,13 +33,8 @@ internal static class BurnInVerb
     private static async Task<int> RunAsync(ParseResult parsed, TimeSpan duration, GpuPool pool, CancellationToken cancellation)
     {
         KernelCatalog kernel = LocalHasher.CreateKernel();
-        IReadOnlyList<Gpu> gpus = [];
-        foreach (HashFunction function in HashFunction.All)
-        {
-            gpus = await pool.PrepareAsync(function);
-        }
-
-        if (pool.Choice.IsForced && pool.HasFailedToList)
+        IReadOnlyList<Gpu> gpus = await pool.PrepareAllAsync();
+        if (pool.Choice.IsForced && pool.ListingFailure is not null)
         {
             throw new CliException("nothing was tested. Repair the GPU's driver, or add --gpu off.");
         }

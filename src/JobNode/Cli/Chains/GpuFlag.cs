@@ -16,24 +16,15 @@ internal sealed class GpuFlag
     private GpuFlag(Verb verb, string description, string consequence)
     {
         _consequence = consequence;
-        _flag = verb.Define(Flags.Value<GpuChoice>(
-            "--gpu",
-            "auto|off|N[,N]",
-            description,
-            (string text, out string? hint) =>
-            {
-                hint = null;
-                return GpuChoice.Parse(text);
-            },
-            "auto, off, or numbers of devices such as 0 or 0,1"));
-        _flag.CompletionSources.Add("auto", "off");
+        _flag = verb.Define(Flags.Gpus(description));
     }
 
     public static GpuFlag DefineForWork(Verb verb) => new(
         verb,
         "Use the GPUs that shorten work of over a minute (auto, the default), none, or only the OpenCL devices that "
         + "'jobnode bench hash' lists with these numbers.",
-        " The work continues on the CPU and on any other GPU.");
+        " The work continues on the CPU and on any other GPU, which may take far longer. If this command saves its progress, "
+        + "you can interrupt it, test the GPU with 'jobnode burnin', and repeat it.");
 
     public static GpuFlag DefineForTest(Verb verb) =>
         new(verb, "Include all GPUs (auto, the default), none, or the OpenCL devices with these numbers.", "");
@@ -58,7 +49,7 @@ internal sealed class GpuFlag
                 ? $"the GPUs cannot be listed: {failure.Reason}.{_consequence}"
                 : $"{device} has failed: {failure.Reason}.{_consequence}"));
         int[] missing = [.. pool.Choice.Numbers.Where(number => number >= pool.Devices.Count)];
-        if (missing.Length == 0 || pool.HasFailedToList)
+        if (missing.Length == 0 || pool.ListingFailure is not null)
         {
             return pool;
         }
@@ -66,7 +57,7 @@ internal sealed class GpuFlag
         pool.Dispose();
         string source = parsed.IsFromVariable(_flag) ? Variables.NameOf(_flag) : _flag.Name;
         string remedy = pool.Devices.Count == 0
-            ? $"This machine has none. {OpenClLoader.Advice}"
+            ? $"This machine has none. {OpenClLoader.FindMissingStep()}"
             : $"This machine has {HumanFormat.List([.. pool.Devices.Select(device => $"{device}")])}.";
         throw new CliException(ExitCode.Usage, $"{source} names OpenCL device {missing[0]}, which does not exist. {remedy}");
     }

@@ -4,6 +4,7 @@ using JobNode.Hashing.Chains;
 using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
+using JobNode.Runtime;
 using JobNode.Settings.Text;
 using Spectre.Console;
 
@@ -120,12 +121,20 @@ internal sealed class LocalHasher
     public async Task RunAsync(PieceWork work, Action report, CancellationToken cancellation)
     {
         var scheduler = new PieceScheduler(work, TotalLanes, hasSlowLanes: _shares.Gpus.Count > 0 && !_shares.LeavesAllToGpus);
-        int count = Math.Min(scheduler.Started, Math.Max(Environment.ProcessorCount, _shares.Gpus.Count));
-        Task threads = Task.WhenAll(Enumerable.Range(0, count).Select(thread => Task.Factory.StartNew(
-            () => Compute(scheduler, thread, count, cancellation),
-            CancellationToken.None,
-            TaskCreationOptions.LongRunning,
-            TaskScheduler.Default)));
+        int count = Math.Max(Math.Min(scheduler.Started, Environment.ProcessorCount), _shares.Gpus.Count);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        Task threads = Task.WhenAll(Enumerable.Range(0, count).Select(thread => DedicatedThread.RunAsync(() =>
+        {
+            try
+            {
+                Compute(scheduler, thread, count, stop.Token);
+            }
+            finally
+            {
+                // After an exception, the other threads would wait for this one's pieces for ever.
+                stop.Cancel();
+            }
+        })));
         for (bool isDone = false; !isDone;)
         {
             isDone = await Task.WhenAny(threads, Task.Delay(ReportInterval, _time, CancellationToken.None)) == threads;
@@ -158,9 +167,9 @@ internal sealed class LocalHasher
             if (gpu is { Failure: null } && scheduler.TakeForGpu(turn, shareOfGpu))
             {
                 Interlocked.Add(ref _iterations, gpu.Advance(kernel, CollectionsMarshal.AsSpan(turn.Pieces), lanes));
-                if (gpu.Failure == GpuFailure.Miscalculation)
+                if (gpu.Failure is { IsMiscalculation: true } failure)
                 {
-                    scheduler.DiscardGpuProgress();
+                    scheduler.DiscardGpuProgress(failure.IsRepeatable);
                 }
             }
             else if (scheduler.TakeForCpu(turn, shareOfCore, takesOnlyDisputed: _shares.LeavesAllToGpus))

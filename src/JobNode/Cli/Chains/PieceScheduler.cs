@@ -111,9 +111,10 @@ internal sealed class PieceScheduler
     }
 
     /// <summary>Restarts every piece that a GPU has worked on, unless a miscalculation would show in the end anyway.</summary>
-    public void DiscardGpuProgress()
+    /// <param name="isRepeatable">Whether the GPU may have made the same mistake in both copies of a chain.</param>
+    public void DiscardGpuProgress(bool isRepeatable)
     {
-        if (_work.IsConfirmed)
+        if (_work.IsRightEnd is not null || (_work.HasTwoCopies && !isRepeatable))
         {
             return;
         }

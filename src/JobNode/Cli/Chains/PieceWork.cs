@@ -20,9 +20,6 @@ internal sealed record PieceWork(ChainPiece[] Pieces, Func<int, ChainPiece> Star
     /// <summary>Whether each chain is here twice, and the caller compares the results.</summary>
     public bool HasTwoCopies { get; init; }
 
-    /// <summary>Whether a miscalculation would show in the end.</summary>
-    public bool IsConfirmed => IsRightEnd is not null || HasTwoCopies;
-
     public static PieceWork Of(params ChainPiece[] pieces)
     {
         ChainPiece[] starts = [.. pieces];

@@ -88,10 +88,10 @@ internal sealed class ProgressFile(string path, ParseResult parsed)
         }
     }
 
-    /// <summary>Saves if the interval has passed: 5% of the running time, but between 1 and 60 seconds.</summary>
+    /// <summary>Saves if the interval has passed: 5% of the running time and a second per MB, within 1 to 60 seconds.</summary>
     public void SaveIfDue(Func<string> getState)
     {
-        double interval = Math.Clamp(parsed.Time.GetElapsedTime(_startedAt).TotalSeconds / 20, 1, 60);
+        double interval = Math.Clamp((parsed.Time.GetElapsedTime(_startedAt).TotalSeconds / 20) + (_state.Length / 1e6), 1, 60);
         if (parsed.Time.GetElapsedTime(_savedAt).TotalSeconds >= interval)
         {
             Save(getState());

@@ -312,9 +312,10 @@ internal static class LockVerb
         ProgressFile? progressFile = progress?.ProgressFile;
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         LockBuilder state;
-        if (progress?.ProgressFile.Read() is { } saved)
+        string? saved = progressFile?.Read();
+        if (saved is not null)
         {
-            state = TryResume(saved, duration, copies) ?? throw progress.Reject();
+            state = TryResume(saved, duration, copies) ?? throw progress!.Reject();
             await hasher.UseGpusAsync(gpus, state.Pieces.Count(piece => piece.Left > 0), hasher.EstimateSeconds(state.Pieces));
         }
         else
@@ -346,6 +347,13 @@ internal static class LockVerb
             BeginSaving(parsed, progressFile, $"{state}", state.Done / state.Total, estimate);
         }
 
+        bool resumesLongWork = saved is not null && seconds > MaxUnsavedSeconds;
+        if (resumesLongWork && await FindFasterRestartAsync(parsed, state, seconds, gpus) is { } restart)
+        {
+            parsed.WriteNotice($"this lock was begun with too few chains to fill a GPU. A new one takes about {restart}. To "
+                + $"start over, press Ctrl-C, and delete {progressFile?.FilePath}.");
+        }
+
         if (state.Copies < copies.Count)
         {
             parsed.WriteNotice("this lock was begun with one computation of each chain, and continues that way. One "
@@ -355,6 +363,16 @@ internal static class LockVerb
         Digest512[] ends = await ComputeAsync(state, hasher, progressFile, parsed, cancellation);
         progressFile?.Save($"{state}");
         return TimeLock.Create(secret, state.Starts, ends, state.Iterations);
+    }
+
+    /// <summary>Returns the time and the GPUs of a new lock, if that takes under half of the seconds that this one has left.
+    /// </summary>
+    private static async Task<string?> FindFasterRestartAsync(ParseResult parsed, LockBuilder state, double seconds, GpuPool gpus)
+    {
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
+        await hasher.UseGpusAsync(gpus, state.Copies * TimeLock.MaxChains, seconds);
+        double anew = state.Total / hasher.FullIterationsPerSecond;
+        return hasher.GpuNames is { } names && anew < seconds / 2 ? $"{HumanFormat.Duration(anew)} on {names}" : null;
     }
 
     /// <summary>Returns each chain's final digest. A chain whose two results differ is recomputed until a pair agrees.</summary>

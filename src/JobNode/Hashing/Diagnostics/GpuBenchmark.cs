@@ -65,7 +65,7 @@ internal static class GpuBenchmark
         double seconds = 0;
         while (seconds < duration.TotalSeconds)
         {
-            ulong steps = kernel.MaxSteps(count);
+            ulong steps = (ulong)Gpu.LaunchesPerCall * kernel.StepsPerLaunch(count);
             foreach (ref GpuLane lane in lanes.AsSpan())
             {
                 lane.Steps = steps;

@@ -20,7 +20,10 @@ internal static class GpuBurnIn
     /// <summary>Runs until the duration elapses, the device fails or the token is canceled.</summary>
     public static Task<TestedGpu> RunAsync(Gpu gpu, KernelCatalog cpu, TimeSpan duration, CancellationToken token) =>
         Task.Factory.StartNew(
-            () => Test(gpu, cpu, duration, token), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            () => Test(gpu, cpu, duration, token),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default);
 
     private static TestedGpu Test(Gpu gpu, KernelCatalog cpu, TimeSpan duration, CancellationToken token)
     {

@@ -124,7 +124,7 @@ internal sealed class DriverProcess : IGpuDriver
     {
         if (_failure is not null)
         {
-            throw new GpuException(_failure);
+            throw new GpuException(_failure) { IsFatal = true };
         }
 
         // A pipe's reads and writes have no timeout, so another thread blocks in them.
@@ -140,7 +140,7 @@ internal sealed class DriverProcess : IGpuDriver
 
         _failure = $"the driver has not answered for {_timeout.TotalSeconds} s";
         _process.Kill();
-        throw new GpuException(_failure);
+        throw new GpuException(_failure) { IsFatal = true };
 
         T Exchange()
         {
@@ -152,7 +152,7 @@ internal sealed class DriverProcess : IGpuDriver
             }
             catch (IOException)
             {
-                throw new GpuException(_failure ??= "the driver's process has died");
+                throw new GpuException(_failure ??= "the driver's process has died") { IsFatal = true };
             }
         }
     }

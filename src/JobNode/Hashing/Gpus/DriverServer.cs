@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
+using JobNode.Platform;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Hashing.Gpus;
@@ -29,6 +30,8 @@ internal static class DriverServer
     /// <summary>Serves until the parent closes its pipe or dies, and then ends this process.</summary>
     public static void Run(string requestPipe, string replyPipe)
     {
+        // Drivers crash, and the dump would hold digests that open a lock.
+        ResourceLimits.ForbidCoreDumps();
         using var requests = new BinaryReader(Open(requestPipe, FileAccess.Read));
         using var replies = new BinaryWriter(Open(replyPipe, FileAccess.Write));
         using var calls = new BlockingCollection<Func<IGpuDriver, Action<BinaryWriter>>>();
@@ -37,10 +40,9 @@ internal static class DriverServer
         using var termination = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Exit());
         try
         {
-            GpuLane[] buffer = [];
             while (!calls.IsAddingCompleted)
             {
-                calls.Add(ReadCall(requests, ref buffer));
+                calls.Add(ReadCall(requests));
             }
         }
         catch (Exception error) when (error is IOException or InvalidOperationException)
@@ -63,12 +65,12 @@ internal static class DriverServer
         new(new SafeFileHandle(nint.Parse(handle, CultureInfo.InvariantCulture), ownsHandle: true), access);
 
     /// <returns>A function that makes the call, and returns one that writes its results.</returns>
-    private static Func<IGpuDriver, Action<BinaryWriter>> ReadCall(BinaryReader request, ref GpuLane[] buffer) =>
+    private static Func<IGpuDriver, Action<BinaryWriter>> ReadCall(BinaryReader request) =>
         (DriverCall)request.ReadByte() switch
         {
             DriverCall.ListDevices => ListDevices,
             DriverCall.Build => ReadBuild(request),
-            DriverCall.Run => ReadRun(request, ref buffer),
+            DriverCall.Run => ReadRun(request),
         };
 
     private static Action<BinaryWriter> ListDevices(IGpuDriver driver)
@@ -98,14 +100,12 @@ internal static class DriverServer
         };
     }
 
-    /// <summary>The parent sends no request before the last reply, so all of them can share one buffer.</summary>
-    private static Func<IGpuDriver, Action<BinaryWriter>> ReadRun(BinaryReader request, ref GpuLane[] buffer)
+    /// <summary>Each call has its own lanes, because the next may arrive while those of the last are being cleared.</summary>
+    private static Func<IGpuDriver, Action<BinaryWriter>> ReadRun(BinaryReader request)
     {
         int kernel = request.ReadInt32();
         uint stepsPerLaunch = request.ReadUInt32();
-        int count = request.ReadInt32();
-        Array.Resize(ref buffer, Math.Max(count, buffer.Length));
-        Memory<GpuLane> lanes = buffer.AsMemory(0, count);
+        Memory<GpuLane> lanes = new GpuLane[request.ReadInt32()];
         request.ReadExactly(MemoryMarshal.AsBytes(lanes.Span));
         return driver =>
         {
@@ -114,6 +114,7 @@ internal static class DriverServer
             {
                 reply.Write(seconds);
                 reply.Write(MemoryMarshal.AsBytes(lanes.Span));
+                lanes.Span.Clear();
             };
         };
     }

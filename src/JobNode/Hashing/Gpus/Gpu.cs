@@ -13,10 +13,16 @@ namespace JobNode.Hashing.Gpus;
 /// <param name="onFailure">Is called once, when <see cref="Failure"/> is set.</param>
 internal sealed class Gpu(GpuInfo info, Func<IGpuDriver> startDriver, KernelFault? fault, Action<Gpu> onFailure) : IDisposable
 {
+    /// <summary>The launches of a call share the time in which the lanes travel to the device and back.</summary>
+    public const int LaunchesPerCall = 8;
+
     /// <summary>The lanes of each call that the CPU computes too. This many take about as long as one.</summary>
     private const int SampledLanes = 4;
 
     private readonly Dictionary<HashFunction, List<GpuKernel>> _kernels = [];
+
+    /// <summary>The kernels that have crashed or hung the driver, by name.</summary>
+    private readonly Dictionary<string, string> _fatal = [];
     private IGpuDriver? _driver;
     private GpuLane[] _lanes = [];
     private GpuFailure? _failure;
@@ -34,10 +40,15 @@ internal sealed class Gpu(GpuInfo info, Func<IGpuDriver> startDriver, KernelFaul
     {
         if (Failure is null && !_kernels.ContainsKey(function))
         {
-            _kernels[function] = [.. Build(function).OrderByDescending(kernel => kernel.IterationsPerSecond)];
-            if (_kernels[function].Count == 0)
+            HashFunction[] wanted = [.. _kernels.Keys, function];
+            while (Array.Find(wanted, each => !_kernels.ContainsKey(each)) is { } missing)
             {
-                Fail(new GpuFailure(Dropped.Find(kernel => kernel.Function == function).Reason));
+                Build(missing);
+            }
+
+            if (Array.Find(wanted, each => _kernels[each].Count == 0) is { } broken)
+            {
+                Fail(new GpuFailure(Dropped.Find(kernel => kernel.Function == broken).Reason));
             }
         }
 
@@ -48,10 +59,11 @@ internal sealed class Gpu(GpuInfo info, Func<IGpuDriver> startDriver, KernelFaul
     /// <param name="kernel">One of <see cref="KernelsOf"/>.</param>
     /// <param name="pieces">From one to <see cref="GpuKernel.Lanes"/> unfinished pieces. A failure leaves them unchanged.</param>
     /// <param name="cpu">The caller's own lanes.</param>
+    /// <param name="launches">How many launches to make at most.</param>
     /// <returns>The iterations computed, which is 0 if the device has failed.</returns>
-    public ulong Advance(GpuKernel kernel, Span<ChainPiece> pieces, ChainLanes cpu)
+    public ulong Advance(GpuKernel kernel, Span<ChainPiece> pieces, ChainLanes cpu, int launches = LaunchesPerCall)
     {
-        ulong maxSteps = kernel.MaxSteps(pieces.Length);
+        ulong maxSteps = (ulong)launches * kernel.StepsPerLaunch(pieces.Length);
         Memory<GpuLane> lanes = Load(pieces, maxSteps, kernel.Function);
         int count = pieces.Length;
         int[] sampled = [.. Enumerable.Range(0, Math.Min(SampledLanes, cpu.Lanes)).Select(_ => Random.Shared.Next(count))];
@@ -78,9 +90,11 @@ internal sealed class Gpu(GpuInfo info, Func<IGpuDriver> startDriver, KernelFaul
             sampling.GetAwaiter().GetResult();
         }
 
-        if (!IsComplete(lanes.Span) || sampled.Zip(samples).Any(sample => _lanes[sample.First].Digest != sample.Second.Digest))
+        int[] wrong = [.. sampled.Where((lane, i) => _lanes[lane].Digest != samples[i].Digest)];
+        if (wrong.Length > 0 || !IsComplete(lanes.Span))
         {
-            Fail(GpuFailure.Miscalculation);
+            bool isRepeated = wrong.Length > 0 && IsRepeated(kernel, pieces, maxSteps, wrong[0]);
+            Fail(GpuFailure.Miscalculation with { IsRepeatable = isRepeated });
             return 0;
         }
 
@@ -128,14 +142,30 @@ internal sealed class Gpu(GpuInfo info, Func<IGpuDriver> startDriver, KernelFaul
         return true;
     }
 
-    private List<GpuKernel> Build(HashFunction function)
+    /// <summary>Builds a function's kernels. One that crashes the driver is barred, and all others are lost with it.</summary>
+    private void Build(HashFunction function)
     {
         List<GpuKernel> kernels = [];
+        Dropped.RemoveAll(kernel => kernel.Function == function);
         foreach (string name in GpuKernel.NamesFor(info))
         {
+            if (_fatal.TryGetValue(name, out string? reason))
+            {
+                Dropped.Add((function, name, reason));
+                continue;
+            }
+
             try
             {
                 kernels.Add(new GpuKernel(_driver ??= startDriver(), info, function, name));
+            }
+            catch (GpuException error) when (error.IsFatal)
+            {
+                _fatal.Add(name, error.Message);
+                _kernels.Clear();
+                _driver?.Dispose();
+                _driver = null;
+                return;
             }
             catch (GpuException error)
             {
@@ -143,7 +173,22 @@ internal sealed class Gpu(GpuInfo info, Func<IGpuDriver> startDriver, KernelFaul
             }
         }
 
-        return kernels;
+        _kernels[function] = [.. kernels.OrderByDescending(kernel => kernel.IterationsPerSecond)];
+    }
+
+    /// <summary>Repeats a call, to see whether a lane gets the same wrong digest. If the driver fails, it may have.</summary>
+    private bool IsRepeated(GpuKernel kernel, ReadOnlySpan<ChainPiece> pieces, ulong maxSteps, int wrongLane)
+    {
+        GpuLane wrong = _lanes[wrongLane];
+        try
+        {
+            kernel.Run(Load(pieces, maxSteps, kernel.Function));
+            return _lanes[wrongLane] == wrong;
+        }
+        catch (GpuException)
+        {
+            return true;
+        }
     }
 
     private Memory<GpuLane> Load(ReadOnlySpan<ChainPiece> pieces, ulong maxSteps, HashFunction function)
@@ -167,6 +212,12 @@ internal sealed class Gpu(GpuInfo info, Func<IGpuDriver> startDriver, KernelFaul
 /// <param name="Reason">A clause without a period.</param>
 internal sealed record GpuFailure(string Reason)
 {
+    public static GpuFailure Miscalculation { get; } = new("it has miscalculated") { IsMiscalculation = true };
+
     /// <summary>Unlike any other failure, this casts doubt on the device's earlier results.</summary>
-    public static GpuFailure Miscalculation { get; } = new("it has miscalculated");
+    public bool IsMiscalculation { get; private init; }
+
+    /// <summary>Whether the device makes the same mistake again, so that even results that it has computed twice are in doubt.
+    /// </summary>
+    public bool IsRepeatable { get; init; }
 }

@@ -1,3 +1,4 @@
+using JobNode.Hashing.Chains;
 using JobNode.Hashing.Kernels.Generated;
 using JobNode.Jobs;
 using JobNode.Protocol;
@@ -10,8 +11,8 @@ internal sealed class GpuKernel
     /// <summary>A longer launch would freeze a desktop, or be killed by its watchdog.</summary>
     public const double LaunchSeconds = 0.05;
 
-    /// <summary>The launches of one call to the driver. They share the cost of moving the lanes to the device and back.</summary>
-    public const int LaunchesPerCall = 4;
+    /// <summary>The chains of the largest lock, twice. No command would reach the rate of more lanes.</summary>
+    private const int MaxLanes = 2 * TimeLock.MaxChains;
 
     /// <summary>More lanes make each chain slower, and a lock larger, so they must gain this much.</summary>
     private const double MinGain = 1.03;
@@ -47,6 +48,9 @@ internal sealed class GpuKernel
 
     public double IterationsPerSecond => RateOf(Lanes);
 
+    /// <summary>Like <see cref="IterationsPerSecond"/>, but as of the last call that filled the device.</summary>
+    public double RecentIterationsPerSecond => IterationsPerSecond / _slowdown;
+
     public static string[] NamesFor(GpuInfo device) => device.IsNvidia ? ["plain", "nvidia"] : ["plain"];
 
     public static string SourceOf(HashFunction function, string name) =>
@@ -65,25 +69,25 @@ internal sealed class GpuKernel
     /// <summary>The iterations per second of up to <see cref="Lanes"/> chains together, as timed at first.</summary>
     public double RateOf(int chains) => chains / WidthOf(chains).SecondsPerStep;
 
-    /// <summary>The most steps that a lane should have in a call to <see cref="Run"/> with this many.</summary>
-    public ulong MaxSteps(int chains) => (ulong)LaunchesPerCall * StepsPerLaunch(chains);
+    /// <summary>The steps of one launch with this many lanes.</summary>
+    public uint StepsPerLaunch(int chains) => ToSteps(WidthOf(chains).SecondsPerStep * _slowdown);
 
     /// <summary>Computes all steps of up to <see cref="Lanes"/> lanes in place.</summary>
     /// <returns>The seconds that the device took.</returns>
     public double Run(Memory<GpuLane> lanes)
     {
         (int width, double secondsPerStep) = WidthOf(lanes.Length);
-        ulong maxSteps = MaxSteps(lanes.Length);
-        bool isFull = lanes.Length == width;
+        ulong steps = lanes.Span[0].Steps;
+        bool isFull = lanes.Length == width && steps >= StepsPerLaunch(width);
         foreach (ref GpuLane lane in lanes.Span)
         {
-            isFull &= lane.Steps == maxSteps;
+            isFull &= lane.Steps == steps;
         }
 
         double seconds = _driver.Run(_number, lanes, StepsPerLaunch(lanes.Length));
         if (isFull)
         {
-            _slowdown = seconds / (maxSteps * secondsPerStep);
+            _slowdown = seconds / (steps * secondsPerStep);
         }
 
         return seconds;
@@ -92,8 +96,6 @@ internal sealed class GpuKernel
     private static uint ToSteps(double secondsPerStep) => (uint)Math.Clamp(LaunchSeconds / secondsPerStep, 1, MaxStepsPerLaunch);
 
     private (int Lanes, double SecondsPerStep) WidthOf(int chains) => _widths.First(width => width.Lanes >= chains);
-
-    private uint StepsPerLaunch(int chains) => ToSteps(WidthOf(chains).SecondsPerStep * _slowdown);
 
     /// <summary>The lanes differ in digest and steps, take several launches, and leave their last work group unfilled.</summary>
     private void SelfTest()
@@ -131,7 +133,7 @@ internal sealed class GpuKernel
             secondsPerStep = Time(narrowest, steps);
         }
 
-        foreach (int lanes in (int[])[narrowest, 2 * narrowest, 4 * narrowest])
+        for (int lanes = narrowest; lanes <= Math.Clamp(MaxLanes, narrowest, 4 * narrowest); lanes *= 2)
         {
             steps = ToSteps(secondsPerStep * lanes / narrowest);
             double seconds = Math.Min(Time(lanes, steps), Time(lanes, steps));

@@ -19,8 +19,8 @@ internal sealed class GpuPool(
     /// <summary>All OpenCL devices. There are none if GPUs are off, or if the driver fails to list them.</summary>
     public IReadOnlyList<GpuInfo> Devices => field ??= choice == GpuChoice.Off ? [] : List();
 
-    /// <summary>Whether <see cref="Devices"/> is empty because the driver has failed.</summary>
-    public bool HasFailedToList { get; private set; }
+    /// <summary>Set if <see cref="Devices"/> is empty because the driver has failed.</summary>
+    public GpuFailure? ListingFailure { get; private set; }
 
     /// <summary>Builds the kernels of a function on all chosen devices at once.</summary>
     /// <returns>These devices, including those that have failed.</returns>
@@ -29,6 +29,17 @@ internal sealed class GpuPool(
         _ = Devices;
         await Task.WhenAll(_chosen.Select(gpu => Task.Factory.StartNew(
             () => gpu.KernelsOf(function), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
+        return _chosen;
+    }
+
+    /// <summary>Like <see cref="PrepareAsync"/>, for all functions.</summary>
+    public async Task<IReadOnlyList<Gpu>> PrepareAllAsync()
+    {
+        foreach (HashFunction function in HashFunction.All)
+        {
+            await PrepareAsync(function);
+        }
+
         return _chosen;
     }
 
@@ -48,8 +59,8 @@ internal sealed class GpuPool(
         }
         catch (GpuException error)
         {
-            HasFailedToList = true;
-            onFailure(null, new GpuFailure(error.Message));
+            ListingFailure = new GpuFailure(error.Message);
+            onFailure(null, ListingFailure);
         }
 
         _chosen = [.. devices.Where(choice.Includes).Select(device => new Gpu(device, TakeDriver, fault, OnFailure))];

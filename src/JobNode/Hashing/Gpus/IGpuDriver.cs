@@ -35,4 +35,8 @@ internal sealed record GpuInfo(int Number, string Name, bool IsCpu, bool IsNvidi
 internal record struct GpuLane(Digest512 Digest, ulong Steps);
 
 /// <summary>A driver or a device has failed. The message is a clause without a period.</summary>
-internal sealed class GpuException(string message) : Exception(message);
+internal sealed class GpuException(string message) : Exception(message)
+{
+    /// <summary>Whether the driver is gone, with all its kernels.</summary>
+    public bool IsFatal { get; init; }
+}

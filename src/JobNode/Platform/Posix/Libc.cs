@@ -77,6 +77,9 @@ internal static unsafe partial class Libc
     [LibraryImport(Name, EntryPoint = "umask")]
     public static partial uint Umask(uint mask);
 
+    [LibraryImport(Name, EntryPoint = "setrlimit")]
+    public static partial int SetLimit(int resource, ulong* softAndHard);
+
     [LibraryImport(Name, EntryPoint = "getrlimit")]
     public static partial int GetLimit(int resource, ulong* softAndHard);
 

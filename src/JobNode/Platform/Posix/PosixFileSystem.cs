@@ -71,13 +71,14 @@ internal abstract unsafe class PosixFileSystem : FileSystem
     {
         const uint SameUser = uint.MaxValue;
         const UnixFileMode Special = UnixFileMode.SetUser | UnixFileMode.SetGroup | UnixFileMode.StickyBit;
+        const UnixFileMode Group = UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute;
         try
         {
             UnixFileMode mode = File.GetUnixFileMode(source) & ~Special;
 
-            // This fails unless the user is in that group.
-            _ = Libc.ChangeOwner(file.SafeFileHandle, SameUser, FileOwner.Of(source).Group);
-            File.SetUnixFileMode(file.SafeFileHandle, mode);
+            // This fails unless the user is in that group. The user's own group must not get its permissions.
+            bool hasGroup = Libc.ChangeOwner(file.SafeFileHandle, SameUser, FileOwner.Of(source).Group) == 0;
+            File.SetUnixFileMode(file.SafeFileHandle, hasGroup ? mode : mode & ~Group);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
