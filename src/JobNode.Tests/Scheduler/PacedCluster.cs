@@ -13,7 +13,7 @@ namespace JobNode.Tests.Scheduler;
 /// The real dispatcher, state machine and runner sessions in simulated time. Unlike in <see cref="SimulatedCluster"/>, every
 /// message waits as long as <see cref="Pacing"/> demands. Times are in seconds.
 /// </summary>
-internal sealed class PacedCluster(int seed = 1, double verifyShare = 0) : IDispatchHost
+internal sealed class PacedCluster(int seed = 1, double verifyShare = 0, long jobAllowance = long.MaxValue) : IDispatchHost
 {
     public const double LaneRate = 3e6;
 
@@ -34,7 +34,7 @@ internal sealed class PacedCluster(int seed = 1, double verifyShare = 0) : IDisp
     private long _steps;
     private int _joined;
 
-    public Dispatcher Dispatcher { get; private set; } = new(() => verifyShare, new Random(seed));
+    public Dispatcher Dispatcher { get; private set; } = new(() => verifyShare, new Random(seed)) { JobAllowance = jobAllowance };
 
     public JobTables Tables => _machine.Tables;
 
@@ -59,11 +59,11 @@ internal sealed class PacedCluster(int seed = 1, double verifyShare = 0) : IDisp
 
     private DispatchPass Pass => _pass ??= new DispatchPass(Dispatcher, this, _steps * Step);
 
-    public void Join(int workers, int lanesPerCore, int cores = 1)
+    public void Join(int workers, int lanesPerCore, int cores = 1, double speed = 1)
     {
         for (int i = 0; i < workers; i++)
         {
-            var jobs = new TimedJobs(cores, lanesPerCore, Speedup * LaneRate, () => Now)
+            var jobs = new TimedJobs(cores, lanesPerCore, speed * Speedup * LaneRate, () => Now)
             {
                 OnWork = (chain, seconds) => Find(chain.Id)?.Seconds += seconds,
             };
@@ -86,7 +86,7 @@ internal sealed class PacedCluster(int seed = 1, double verifyShare = 0) : IDisp
 
     public void ElectLeader()
     {
-        Dispatcher = new Dispatcher(() => verifyShare, _random);
+        Dispatcher = new Dispatcher(() => verifyShare, _random) { JobAllowance = jobAllowance };
         _pass = null;
         ReadQuarantined();
         _connected.Clear();
@@ -236,6 +236,7 @@ internal sealed class PacedCluster(int seed = 1, double verifyShare = 0) : IDisp
         foreach (ComputedResult result in results.Where(result => FindPending(result.Id) is not null))
         {
             Find(result.Id)!.Result = result.Digest;
+            Find(result.Id)!.FinishedAt = Now;
         }
 
         Apply(results.Select(result => result.ToCommand()));
@@ -274,6 +275,8 @@ internal sealed class PacedJob(JobId id)
     public double Seconds { get; set; }
 
     public Digest512? Result { get; set; }
+
+    public double FinishedAt { get; set; }
 
     public bool IsWrong => Result is { } result && result != default;
 }

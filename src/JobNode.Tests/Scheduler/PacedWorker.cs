@@ -31,6 +31,8 @@ internal sealed class PacedWorker(string id, TimedJobs jobs)
     /// <summary>Whether every digest that it computes is wrong.</summary>
     public bool IsFaulty { get; set; }
 
+    public bool AvoidsRechecks { get; set; }
+
     /// <summary>The leader's view of the worker; null until the leader has had its hello.</summary>
     public RunnerState? State { get; set; }
 
@@ -135,6 +137,7 @@ internal sealed class PacedWorker(string id, TimedJobs jobs)
     {
         Member member = jobs.Describe();
         member.Id = id;
+        member.AvoidsRechecks = AvoidsRechecks;
         return member;
     }
 

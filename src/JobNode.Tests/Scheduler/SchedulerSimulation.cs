@@ -260,7 +260,7 @@ internal sealed class SchedulerSimulation
         Assert.Empty(dispatcher.Jobs.All);
         AssertOnlyUrgent([]);
         Assert.Equal((0, 0), (dispatcher.Jobs.UnsavedIterations, dispatcher.SpotChecks.Count));
-        Assert.All(queues, queue => Assert.Equal((0, 0), (queue.Assigned, queue.Lanes)));
+        Assert.All(queues, queue => Assert.Equal((0, 0), (queue.Assigned, queue.StandingIn(isSlow: false).Lanes)));
         Assert.All(dispatcher.Runners, runner => Assert.Equal(
             (0, 0, 0, 0), (runner.JobCount, runner.Unacked, runner.Revoked.Count, runner.SpotChecks.Count)));
         Assert.All(dispatcher.Runners.SelectMany(runner => runner.Lanes), lanes => Assert.Equal(

@@ -1,6 +1,7 @@
 using JobNode.Jobs;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Queues;
+using JobNode.Scheduler.Runners;
 
 namespace JobNode.Tests.Scheduler;
 
@@ -31,7 +32,7 @@ public sealed class SortedJobsTests
             }
 
             Assert.Equal(ready.Count, job.Queue.ReadyCount);
-            Assert.Same(ready.MinBy(each => each.Key), job.Queue.First);
+            Assert.Same(ready.MinBy(each => each.Key), job.Queue.FirstFor(LaneKind.Fast));
             Assert.Same(ready.Where(each => each.IsUnstarted).MaxBy(each => each.Key), job.Queue.LastUnstarted);
         }
     }

@@ -262,12 +262,15 @@ internal sealed class WorkModel(int seed, double verifyShare = 0) : IDispatchHos
         Assert.True(unsaved.ToHashSet().SetEquals(_dispatcher.SinceCheckpoints(clients)), "the clients' unsaved jobs differ");
     }
 
+    /// <summary>A short job may be better off waiting than in a slow lane.</summary>
     private void AssertNoLaneIsIdle()
     {
-        bool hasWaiting = QueueFixture.ListAll(Tables).Exists(job =>
+        List<JobRecord> waiting = QueueFixture.ListAll(Tables).FindAll(job =>
             job is { State: JobState.Pending, IsPaused: false } && _dispatcher.FindRunning(new JobId(job.Id)) is null);
-        Assert.True(!hasWaiting || _dispatcher.Runners.TrueForAll(
-            runner => runner.IsQuarantined || runner.JobCount >= runner.Member.Lanes), "a lane is idle while jobs wait");
+        bool hasLong = waiting.Exists(job => !SchedulingPolicy.IsShort(job.Iterations, job.Function));
+        Assert.All(
+            _dispatcher.Runners.Where(runner => !runner.IsQuarantined && (runner.IsSlow ? hasLong : waiting.Count > 0)),
+            runner => Assert.True(runner.JobCount >= runner.Member.Lanes, "a lane is idle while jobs wait"));
     }
 
     private void SendOutboxes()

@@ -34,8 +34,8 @@ internal sealed partial class DispatchLoop(
 
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _reconnected = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly Dictionary<NodeSession, RunnerState> _runners = [];
-    private readonly Dictionary<RunnerState, NodeSession> _sessions = [];
+    private readonly Dictionary<RunnerLink, RunnerState> _runners = [];
+    private readonly Dictionary<RunnerState, RunnerLink> _links = [];
     private readonly TimeSpan _startedAt = time.GetElapsedTime(0);
     private bool _isTick;
     private double _unsavedIterations;
@@ -108,9 +108,9 @@ internal sealed partial class DispatchLoop(
         {
             _actions.Writer.Complete();
             _ended.SetResult();
-            foreach (NodeSession session in _runners.Keys)
+            foreach (RunnerLink link in _runners.Keys)
             {
-                session.Dispose();
+                link.Dispose();
             }
         }
     }
@@ -130,25 +130,25 @@ internal sealed partial class DispatchLoop(
     });
 
     /// <summary>
-    /// Adds a runner, replacing the node's previous session. This cannot be canceled, because the caller must always follow up
+    /// Adds a runner, replacing its previous link. This cannot be canceled, because the caller must always follow up
     /// with <see cref="Leave"/>.
     /// </summary>
-    public Task JoinAsync(NodeSession session, RunnerState runner, FromRunner hello) => QueryAsync(
+    public Task JoinAsync(RunnerLink link, RunnerState runner, FromRunner hello) => QueryAsync(
         dispatcher =>
         {
-            // A newer session of the same node may have overtaken this one.
-            if (!session.IsConnected)
+            // A newer link of the same runner may have overtaken this one.
+            if (!link.IsConnected)
             {
                 return false;
             }
 
-            if (_runners.Keys.FirstOrDefault(other => other.Name == session.Name) is { } previous)
+            if (_runners.Keys.FirstOrDefault(other => other.Name == link.Name) is { } previous)
             {
                 Remove(previous);
             }
 
-            _runners.Add(session, runner);
-            _sessions.Add(runner, session);
+            _runners.Add(link, runner);
+            _links.Add(runner, link);
             dispatcher.Join(runner, hello.Assigned, FindPending, time.GetUtcNow().ToUnixTimeMilliseconds());
             dispatcher.Finish(runner, hello.Finished);
             return true;
@@ -157,13 +157,13 @@ internal sealed partial class DispatchLoop(
         canWait: false);
 
     /// <summary>Queues a runner's message. The caller applies backpressure with <see cref="FlushAsync"/>.</summary>
-    public void Receive(NodeSession session, FromRunner message) =>
-        Post(_ => Handle(session, message), canWait: message is { Node: not null, Finished.Count: 0 });
+    public void Receive(RunnerLink link, FromRunner message) =>
+        Post(_ => Handle(link, message), canWait: message is { Node: not null, Finished.Count: 0 });
 
     /// <summary>Waits until all that has been posted so far is handled.</summary>
     public Task FlushAsync(CancellationToken token) => QueryAsync(_ => true, token);
 
-    public void Leave(NodeSession session) => Post(_ => Remove(session));
+    public void Leave(RunnerLink link) => Post(_ => Remove(link));
 
     private void RunPass()
     {
@@ -201,19 +201,19 @@ internal sealed partial class DispatchLoop(
         }
     }
 
-    private void Remove(NodeSession session)
+    private void Remove(RunnerLink link)
     {
-        if (_runners.Remove(session, out RunnerState? runner))
+        if (_runners.Remove(link, out RunnerState? runner))
         {
-            _sessions.Remove(runner);
-            session.Dispose();
+            _links.Remove(runner);
+            link.Dispose();
             dispatcher.Leave(runner);
         }
     }
 
-    private void Handle(NodeSession session, FromRunner message)
+    private void Handle(RunnerLink link, FromRunner message)
     {
-        if (_runners.TryGetValue(session, out RunnerState? runner))
+        if (_runners.TryGetValue(link, out RunnerState? runner))
         {
             Pass.Receive(runner, message);
         }
@@ -246,7 +246,7 @@ internal sealed partial class DispatchLoop(
     bool IDispatchHost.Refill(bool isRepeat) =>
         isRepeat ? jobs.ReadAfterOthers(dispatcher.Jobs.Refill) : jobs.Read(dispatcher.Jobs.Refill);
 
-    void IDispatchHost.Send(RunnerState runner, FromLeader message) => _sessions[runner].Send(message);
+    void IDispatchHost.Send(RunnerState runner, FromLeader message) => _links[runner].Send(message);
 
     void IDispatchHost.Execute(Decisions decisions)
     {

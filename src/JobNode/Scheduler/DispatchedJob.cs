@@ -16,7 +16,9 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
     /// <summary>The latest progress that a runner has computed twice, or null. A quarantine spares it.</summary>
     private Point? _confirmed;
     private ulong _doneWhenAssigned;
-    private ReadyQueue? _readyQueue;
+
+    /// <summary>Where the job waits for a lane, or for a faster one; null if it does not.</summary>
+    private (ReadyQueue Queue, SortedJobs Place)? _waitsIn;
 
     public JobId Id { get; } = new(pending.Id);
 
@@ -81,6 +83,9 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
 
     public bool IsShort => ClientQueues.IsShort;
 
+    /// <summary>Whether this is a long job in a slow lane, which still waits for a fast one.</summary>
+    public bool IsInSlowLane => Stage == Stage.Assigned && !IsShort && Runner!.LanesOf(Function).Kind.IsSlow;
+
     public ulong Left => Iterations - Done;
 
     /// <summary>Whether the job has run for a full time slice since it was assigned, and so may be preempted.</summary>
@@ -126,16 +131,24 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
         Rank = changed.GlobalPriority;
         IsPaused = changed.IsPaused;
         Sequence = changed.Sequence;
-        ClientQueues.Shares.Preemption.Refresh(this);
+        Resort();
     }
 
     public void MakeOverdue()
     {
         IsOverdue = true;
+        Resort();
+    }
+
+    /// <summary>Call this when the job's rank, its treatment or the kind of its lane has changed.</summary>
+    public void Resort()
+    {
         ClientQueues.Shares.Preemption.Refresh(this);
-        if (_readyQueue is not null)
+        bool wasReady = Stage == Stage.Queued && _waitsIn is not null;
+        StopWaiting();
+        if (wasReady || IsInSlowLane)
         {
-            MakeReady();
+            Wait();
         }
     }
 
@@ -144,12 +157,7 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
     {
         Invariant.That(Stage != Stage.Finished, "a ready job is unfinished");
         Withdraw();
-        if (!IsPaused)
-        {
-            ReadyKey = Key;
-            _readyQueue = Queue;
-            _readyQueue.Add(this);
-        }
+        Wait();
     }
 
     /// <summary>Takes the job from its runner or its ready queue.</summary>
@@ -160,6 +168,10 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
     {
         _doneWhenAssigned = Done;
         Enter(Stage.Assigned, runner);
+        if (IsInSlowLane)
+        {
+            Wait();
+        }
     }
 
     public void AwaitFinalProgress(long tick)
@@ -256,11 +268,25 @@ internal sealed class DispatchedJob(in JobRecord pending, ClientQueues queues)
         return contributor;
     }
 
+    private void Wait()
+    {
+        if (!IsPaused)
+        {
+            ReadyKey = Key;
+            _waitsIn = (Queue, Queue.Add(this));
+        }
+    }
+
+    private void StopWaiting()
+    {
+        _waitsIn?.Queue.Remove(this, _waitsIn.Value.Place);
+        _waitsIn = null;
+    }
+
     /// <summary>Every change of the stage passes through here, so the job is in exactly the collections of its stage.</summary>
     private void Enter(Stage stage, RunnerState? runner)
     {
-        _readyQueue?.Remove(this);
-        _readyQueue = null;
+        StopWaiting();
         if (Stage == Stage.Assigned)
         {
             Runner!.Remove(this);

@@ -20,9 +20,14 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
     private IReadOnlySet<string> _quarantined = new HashSet<string>();
     private Decisions _decisions = new();
     private long _tick;
+    private bool _haveRunnersChanged;
 
     public LoadedJobs Jobs { get; init; } = new();
 
+    /// <summary>See <see cref="JobAllowances.TotalFor"/>.</summary>
+    public long JobAllowance { get; init; } = long.MaxValue;
+
+    /// <summary>The pace of the runners with slow lanes. The others may report more often.</summary>
     public Pacing Pacing { get; private set; } = Pacing.None;
 
     public SaturationMeter Saturation { get; } = new();
@@ -43,7 +48,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         Runners.Add(runner);
         runner.IsQuarantined = IsQuarantined(runner.Member.Id);
         runner.SetPacing(Pacing);
-        InvalidatePlacements();
+        _haveRunnersChanged = true;
         foreach (ChainState message in assigned)
         {
             JobId id = JobId.From(message.Id);
@@ -85,7 +90,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
     public void Leave(RunnerState runner)
     {
         Runners.Remove(runner);
-        InvalidatePlacements();
+        _haveRunnersChanged = true;
         foreach (DispatchedJob job in runner.Jobs.Concat(runner.Revoked).ToArray())
         {
             job.MakeReady();
@@ -102,6 +107,11 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         if (rebalance)
         {
             BeginTick();
+        }
+
+        if (rebalance || _haveRunnersChanged)
+        {
+            CompareRunners();
         }
 
         Fill();
@@ -248,6 +258,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
             }
 
             job.IsRechecked = !job.IsRechecked;
+            job.Resort();
         }
     }
 
@@ -335,22 +346,42 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         AcceptOrCheck(job);
     }
 
-    private void InvalidatePlacements() => Array.ForEach(Placements, placement => placement.Invalidate());
+    /// <summary>Updates all that depends on which runners there are, and on their speeds.</summary>
+    private void CompareRunners()
+    {
+        _haveRunnersChanged = false;
+        foreach (HashFunction function in HashFunction.All)
+        {
+            LaneKind.Classify(Runners, function, Revoke);
+        }
+
+        JobAllowances.Divide(Runners, JobAllowance);
+
+        // A slow lane's successor waits for a whole job, and as many again must be left to take.
+        double wanted = 4 * HashFunction.All.Max(function => ShortJobOverflow.CountAhead(Runners, function));
+        double affordable = Math.Min(SchedulingPolicy.MaxReadyLowWatermark, JobAllowance / 4.0);
+        Jobs.ReadyLowWatermark = (int)Math.Max(SchedulingPolicy.ReadyLowWatermark, Math.Min(wanted, affordable));
+        Array.ForEach(Placements, placement => placement.Invalidate());
+    }
+
+    private Pacing PaceFor(IEnumerable<RunnerState> reporting) => Pacing.For(
+        Runners.Count, Jobs.Runnable, reporting.SelectMany(runner => runner.Lanes).Sum(lanes => lanes.Lookahead.Started));
 
     private void BeginTick()
     {
         _tick++;
-        int started = Runners.SelectMany(runner => runner.Lanes).Sum(lanes => lanes.Lookahead.Started);
-        Pacing = Pacing.For(Runners.Count, Jobs.Runnable, started);
+        Pacing = PaceFor(Runners);
+
+        // A preemption waits for a report, so the many jobs in slow lanes must not make those of fast lanes rarer.
+        Pacing ofFastLanes = PaceFor(Runners.Where(runner => !runner.IsSlow));
         foreach (RunnerState runner in Runners)
         {
-            runner.SetPacing(Pacing);
+            runner.SetPacing(runner.IsSlow ? Pacing : ofFastLanes);
             runner.OnTick();
         }
 
         ExpireRevocations();
         JobMigration.AvoidStragglers(Runners, Revoke);
-        InvalidatePlacements();
     }
 
     private void Fill()
@@ -360,6 +391,10 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
             // The jobs of one function also occupy threads that the next would use.
             RankChangedRunners();
             placement.Fill(Jobs);
+
+            // Some of the jobs may have left slow lanes.
+            RankChangedRunners();
+            placement.FillSlowLanes(Jobs);
         }
     }
 
@@ -382,6 +417,7 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
         foreach (HashFunction function in HashFunction.All)
         {
             Jobs.PreemptionOf(function).Run(Revoke);
+            ShortJobOverflow.Run(Runners, Jobs.SharesOf(function, isShort: true));
         }
 
         // These steps may visit all running jobs, so they slow down along with the reports.

@@ -7,6 +7,9 @@ namespace JobNode.Scheduler;
 /// <summary>Takes jobs away from runners that are too slow for them. <see cref="Placement"/> then assigns them again.</summary>
 internal static class JobMigration
 {
+    /// <summary>A wide runner may be due a hundred thousand jobs, and results must not wait for all of them.</summary>
+    private const int MaxMovesPerPass = 2_048;
+
     /// <summary>
     /// Revokes all jobs of stragglers: starved runners that are far slower than the fastest. A straggler gets no jobs until it
     /// recovers.
@@ -35,7 +38,7 @@ internal static class JobMigration
         IReadOnlyCollection<RunnerState> runners, LoadedJobs jobs, HashFunction function, long tick, Action<DispatchedJob> revoke)
     {
         if (runners.Count < 2
-            || jobs.Next(function, isShort: false) is not null
+            || jobs.SharesOf(function, isShort: false).Peek(LaneKind.Slow) is not null
             || runners.Any(runner => runner.Revoked.Count > 0))
         {
             return;
@@ -50,7 +53,10 @@ internal static class JobMigration
             .Select(lanes => (lanes, lanes.Speed.ChainRateOf(lanes.LongJobs.Count))));
 
         // The targets' rates are negated, so that the fastest comes first.
-        while (sources.TryDequeue(out RunnerLanes? from, out double slow)
+        Dictionary<RunnerLanes, Queue<DispatchedJob>> candidates = [];
+        int moves = 0;
+        while (moves < MaxMovesPerPass
+            && sources.TryDequeue(out RunnerLanes? from, out double slow)
             && targets.TryPeek(out (RunnerLanes Lanes, int Chains) to, out double negated))
         {
             double fast = -negated;
@@ -60,10 +66,7 @@ internal static class JobMigration
                 return;
             }
 
-            // An urgent job is faster than the others on its runner.
-            IEnumerable<DispatchedJob> movable = from.LongJobs.Where(job => job.PinnedUntil <= tick
-                && (!from.Runner.Urgent.Contains(job) || fast >= SchedulingPolicy.MigrationSpeedup * from.Speed.UrgentRate));
-            if (to.Lanes == from || movable.MaxBy(job => job.Left) is not { } job)
+            if (to.Lanes == from || TakeMovable(from, to.Lanes, fast) is not { } job)
             {
                 continue;
             }
@@ -76,6 +79,7 @@ internal static class JobMigration
 
             job.PinnedUntil = tick + SchedulingPolicy.MigrationCooldownTicks;
             revoke(job);
+            moves++;
             targets.Dequeue();
             if (to.Chains < to.Lanes.Speed.Lanes)
             {
@@ -86,6 +90,30 @@ internal static class JobMigration
             {
                 sources.Enqueue(from, from.Speed.ChainRateOf(from.LongJobs.Count));
             }
+        }
+
+        // Returns the job with the most work left that may move, and forgets those before it.
+        DispatchedJob? TakeMovable(RunnerLanes from, RunnerLanes to, double fast)
+        {
+            if (!candidates.TryGetValue(from, out Queue<DispatchedJob>? longestFirst))
+            {
+                longestFirst = new(
+                    from.LongJobs.Where(job => job.PinnedUntil <= tick).OrderByDescending(job => job.Left).Take(MaxMovesPerPass));
+                candidates.Add(from, longestFirst);
+            }
+
+            while (longestFirst.TryDequeue(out DispatchedJob? job))
+            {
+                // An urgent job is faster than the others on its runner.
+                bool gains = !from.Runner.Urgent.Contains(job)
+                    || fast >= SchedulingPolicy.MigrationSpeedup * from.Speed.UrgentRate;
+                if (gains && to.Kind.Takes(job))
+                {
+                    return job;
+                }
+            }
+
+            return null;
         }
     }
 

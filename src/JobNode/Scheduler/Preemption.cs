@@ -6,7 +6,8 @@ namespace JobNode.Scheduler;
 
 /// <summary>
 /// Gives the lanes of long jobs that have used up their time slice to better jobs. Each client's candidates stay sorted, and if
-/// the worst may keep its lane, so may the others. So a tick without a preemption looks at one job per client.
+/// the worst may keep its lane, so may the others. So a tick without a preemption looks at one job per client and
+/// <see cref="LaneKind"/>.
 /// </summary>
 /// <remarks>
 /// Sorting a job again on every report would cost more than the report. Its key thus overstates the work left, and is
@@ -20,11 +21,12 @@ internal sealed class Preemption(FairShares shares)
     /// <summary>Jobs whose work left differs by less than this factor are equally good victims.</summary>
     private const double KeyTolerance = 1.05;
 
+    /// <summary>The fast lanes come first, or a job might preempt a slow one on its way to them.</summary>
     private static readonly Comparer<Candidate> _worstFirst = Comparer<Candidate>.Create((one, other) =>
-        (one.Rank, one.Priority, other.Key).CompareTo((other.Rank, other.Priority, one.Key)));
+        (one.Kind.IsSlow, one.Rank, one.Priority, other.Key).CompareTo((other.Kind.IsSlow, other.Rank, other.Priority, one.Key)));
 
     /// <summary>No set is empty.</summary>
-    private readonly Dictionary<ClientQueues, SortedSet<Candidate>> _candidates = [];
+    private readonly Dictionary<(ClientQueues, LaneKind), SortedSet<Candidate>> _candidates = [];
     private readonly Dictionary<DispatchedJob, Candidate> _byJob = [];
 
     /// <summary>How often a running job was considered, which tests read.</summary>
@@ -38,13 +40,13 @@ internal sealed class Preemption(FairShares shares)
             return;
         }
 
-        if (!_candidates.TryGetValue(job.ClientQueues, out SortedSet<Candidate>? candidates))
+        var candidate = new Candidate(job, job.Runner!.LanesOf(job.Function).Kind, job.Rank, job.Priority, job.Key);
+        if (!_candidates.TryGetValue(candidate.Set, out SortedSet<Candidate>? candidates))
         {
             candidates = new SortedSet<Candidate>(_worstFirst);
-            _candidates.Add(job.ClientQueues, candidates);
+            _candidates.Add(candidate.Set, candidates);
         }
 
-        var candidate = new Candidate(job, job.Rank, job.Priority, job.Key);
         _byJob.Add(job, candidate);
         bool isNew = candidates.Add(candidate);
         Invariant.That(isNew, "running jobs have distinct keys");
@@ -57,11 +59,11 @@ internal sealed class Preemption(FairShares shares)
             return;
         }
 
-        SortedSet<Candidate> candidates = _candidates[job.ClientQueues];
+        SortedSet<Candidate> candidates = _candidates[candidate.Set];
         candidates.Remove(candidate);
         if (candidates.Count == 0)
         {
-            _candidates.Remove(job.ClientQueues);
+            _candidates.Remove(candidate.Set);
         }
     }
 
@@ -75,22 +77,22 @@ internal sealed class Preemption(FairShares shares)
     /// <summary>Preempts jobs, the worst first. Free lanes must have been filled already.</summary>
     public void Run(Action<DispatchedJob> revoke)
     {
-        if (shares.Peek() is null)
+        if (shares.Peek(LaneKind.Fast) is null)
         {
             return;
         }
 
         var victims = new PriorityQueue<Candidate, Candidate>(_worstFirst);
-        foreach (ClientQueues queues in _candidates.Keys)
+        foreach ((ClientQueues, LaneKind) set in _candidates.Keys)
         {
-            AddWorstOf(queues, victims);
+            AddWorstOf(set, victims);
         }
 
         for (int step = 0; step < MaxStepsPerTick && victims.TryDequeue(out Candidate? victim, out _); step++)
         {
             DispatchedJob running = victim.Job;
             bool isKeyRecent = victim.Key.Left <= KeyTolerance * running.Left;
-            if (isKeyRecent && MayLoseLane(running) && FindPreemptor(running, running.Left) is { } next)
+            if (isKeyRecent && MayLoseLane(running) && FindPreemptor(victim, running.Left) is { } next)
             {
                 RunnerLanes lanes = running.Runner!.LanesOf(running.Function);
                 revoke(running);
@@ -106,7 +108,7 @@ internal sealed class Preemption(FairShares shares)
                 Refresh(running);
             }
 
-            AddWorstOf(running.ClientQueues, victims);
+            AddWorstOf(victim.Set, victims);
         }
     }
 
@@ -114,10 +116,10 @@ internal sealed class Preemption(FairShares shares)
         job is { Stage: Stage.Assigned, HasUsedSlice: true, Runner: { AcceptsJobs: true } runner }
         && runner.LanesOf(job.Function).Lookahead.HoldsLane(job);
 
-    private void AddWorstOf(ClientQueues queues, PriorityQueue<Candidate, Candidate> victims)
+    private void AddWorstOf((ClientQueues, LaneKind) set, PriorityQueue<Candidate, Candidate> victims)
     {
         Visits++;
-        if (_candidates.GetValueOrDefault(queues)?.Min is { } worst && FindPreemptor(worst.Job, worst.Key.Left) is not null)
+        if (_candidates.GetValueOrDefault(set)?.Min is { } worst && FindPreemptor(worst, worst.Key.Left) is not null)
         {
             victims.Enqueue(worst, worst);
         }
@@ -128,21 +130,22 @@ internal sealed class Preemption(FairShares shares)
     /// the lane if it were free, or a job of the same client that has a higher priority, is overdue or has at least one time
     /// slice less work left.
     /// </summary>
-    private DispatchedJob? FindPreemptor(DispatchedJob running, double left)
+    private DispatchedJob? FindPreemptor(Candidate victim, double left)
     {
-        if (shares.Peek() is not { } next)
+        (DispatchedJob running, LaneKind kind, _, _, _) = victim;
+        if (shares.Peek(kind) is not { } next)
         {
             return null;
         }
 
-        bool isOwedLane = (next.ClientQueues.Lanes + running.Passes, next.ClientQueues.ServedUntil)
-            .CompareTo((running.ClientQueues.Lanes, running.ClientQueues.ServedUntil)) <= 0;
+        bool isOwedLane = (next.ClientQueues.StandingIn(kind.IsSlow).Lanes + running.Passes, next.ClientQueues.ServedUntil)
+            .CompareTo((running.ClientQueues.StandingIn(kind.IsSlow).Lanes, running.ClientQueues.ServedUntil)) <= 0;
         if (next.Rank > running.Rank || (next.Rank == running.Rank && isOwedLane))
         {
             return next;
         }
 
-        if (running.ClientQueues.First is not { } own)
+        if (running.ClientQueues.FirstFor(kind) is not { } own)
         {
             return null;
         }
@@ -154,5 +157,8 @@ internal sealed class Preemption(FairShares shares)
     }
 
     /// <summary>A copy of a job's sort key, which must not change while it is in a set.</summary>
-    private sealed record Candidate(DispatchedJob Job, int Rank, int Priority, SortKey Key);
+    private sealed record Candidate(DispatchedJob Job, LaneKind Kind, int Rank, int Priority, SortKey Key)
+    {
+        public (ClientQueues, LaneKind) Set => (Job.ClientQueues, Kind);
+    }
 }

@@ -29,7 +29,7 @@ internal sealed class SaturationMeter
     /// <summary>Counts work that a runner has reported.</summary>
     public void OnWork(RunnerLanes lanes, double iterations)
     {
-        if (lanes.Speed.FullRate > 0)
+        if (lanes.Speed.FullRate > 0 && !lanes.Runner.IsSlow)
         {
             _worked += iterations / lanes.Speed.FullRate * lanes.Runner.Member.Lanes;
         }
@@ -40,7 +40,8 @@ internal sealed class SaturationMeter
     /// <param name="jobs">The jobs, after a scheduling pass.</param>
     public void Sample(TimeSpan elapsed, IEnumerable<RunnerState> runners, LoadedJobs jobs)
     {
-        RunnerState[] working = [.. runners.Where(runner => runner.AcceptsJobs)];
+        // Slow lanes are left idle on purpose if short jobs had better wait.
+        RunnerState[] working = [.. runners.Where(runner => runner is { AcceptsJobs: true, IsSlow: false })];
         HashFunction[] waiting = [.. HashFunction.All.Where(jobs.HasWaiting)];
         double lanes = working.Sum(runner => CountUsableLanes(runner, waiting));
 

@@ -41,6 +41,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         ClusterView view,
         ClusterMonitor monitor,
         EffectiveSettings settings,
+        NodeOptions options,
         TimeProvider time,
         [FailureClock] TimeProvider failureClock,
         ILogger<SchedulerService> logger)
@@ -55,6 +56,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
             new Dispatcher(() => settings.Current.VerifyShare, Random.Shared)
             {
                 Jobs = new() { ReadChainLength = job => jobs.Read(tables => Continuation.ChainLengthOf(tables, job)) },
+                JobAllowance = JobAllowances.TotalFor(MemoryShares.Of(options).Limit),
             },
             () => new RecheckRule(settings.Current.RecheckFrom),
             new ExpectedRunners(view.Report, raft.IsUnavailable),
@@ -108,8 +110,10 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
 
     public Task<AssignedWork?> ReadAssignedAsync(CancellationToken token) => QueryAsync(
         dispatcher => new AssignedWork(
-            dispatcher.Runners.ToDictionary(runner => VoterName.Of(runner.Member), runner => runner.JobCount),
-            dispatcher.Saturation.FedShare),
+            dispatcher.Runners.AggregateBy(runner => VoterName.Of(runner.Member), 0, (jobs, runner) => jobs + runner.JobCount)
+                .ToDictionary(),
+            dispatcher.Saturation.FedShare,
+            JobAllowances.CountIdleLanes(dispatcher.Runners)),
         token);
 
     public void AddEstimates(Report report)
@@ -167,20 +171,22 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
 
         DispatchLoop loop = _loop
             ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
-        using NodeSession? session = await _monitor.ConnectAsync(hello.Node, token);
-        if (session is null)
+        using RunnerLink? link = hello.Node.Device > 0
+            ? _monitor.ConnectDevice(hello.Node)
+            : await _monitor.ConnectAsync(hello.Node, token);
+        if (link is null)
         {
             await toRunner.WriteAsync(new FromLeader { WasRemoved = true }, token);
             return;
         }
 
         using var timeout = new TimeoutTokenSource(Timeout.InfiniteTimeSpan, _failureClock, token);
-        Task writing = WriteAsync(session, toRunner, timeout.Token);
+        Task writing = WriteAsync(link, toRunner, timeout.Token);
         try
         {
-            var runner = new RunnerState(hello.Node) { IsLocal = session.Name == _voters.Self };
-            await loop.JoinAsync(session, runner, hello);
-            await ReadAsync(session, fromRunner, loop, timeout);
+            var runner = new RunnerState(hello.Node) { IsLocal = VoterName.Of(hello.Node) == _voters.Self };
+            await loop.JoinAsync(link, runner, hello);
+            await ReadAsync(link, fromRunner, loop, timeout);
         }
         catch (Exception error) when (error is OperationCanceledException or IOException or LeaderLostException)
         {
@@ -188,8 +194,8 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         }
         finally
         {
-            loop.Leave(session);
-            session.Dispose();
+            loop.Leave(link);
+            link.Dispose();
             await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -215,10 +221,10 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
     }
 
     private static async Task ReadAsync(
-        NodeSession session, IAsyncStreamReader<FromRunner> fromRunner, DispatchLoop loop, TimeoutTokenSource timeout)
+        RunnerLink link, IAsyncStreamReader<FromRunner> fromRunner, DispatchLoop loop, TimeoutTokenSource timeout)
     {
         int backlog = 0;
-        while (session.IsConnected)
+        while (link.IsConnected)
         {
             timeout.Restart(SchedulingPolicy.RunnerTimeout);
             if (!await fromRunner.MoveNext(timeout.Token))
@@ -227,8 +233,8 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
             }
 
             FromRunner message = fromRunner.Current;
-            session.OnHeartbeat(message.Node);
-            loop.Receive(session, message);
+            (link as NodeSession)?.OnHeartbeat(message.Node);
+            loop.Receive(link, message);
             backlog += 1 + message.Progress.Count + message.Finished.Count;
 
             // A draining runner takes the end of the stream to mean that its last report has been handled.
@@ -242,9 +248,9 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         }
     }
 
-    private static async Task WriteAsync(NodeSession session, IServerStreamWriter<FromLeader> toRunner, CancellationToken token)
+    private static async Task WriteAsync(RunnerLink link, IServerStreamWriter<FromLeader> toRunner, CancellationToken token)
     {
-        await foreach (FromLeader message in session.Outbox.ReadAllAsync(token))
+        await foreach (FromLeader message in link.Outbox.ReadAllAsync(token))
         {
             await toRunner.WriteAsync(message, token);
         }

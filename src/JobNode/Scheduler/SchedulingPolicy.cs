@@ -52,6 +52,9 @@ internal static class SchedulingPolicy
     /// <summary>Below this many ready jobs, more are loaded from the replicated state.</summary>
     public const int ReadyLowWatermark = 4_096;
 
+    /// <summary>Slow lanes raise the watermark up to this, because they get only jobs that are far behind.</summary>
+    public const int MaxReadyLowWatermark = 32_768;
+
     /// <summary><see cref="ReadyLowWatermark"/> is divided among all clients, but a queue gets at least this many.</summary>
     public const int MinReadyPerQueue = 2;
 

@@ -39,7 +39,7 @@ internal sealed class SpotChecks(Func<double> fraction, Random random, IReadOnly
         _samples[job] = (piece, pieces + 1);
     }
 
-    /// <summary>Gives the piece of a finished job to the least busy of the other runners.</summary>
+    /// <summary>Gives the piece of a finished job to the least busy runner of another node, with fast lanes if any has.</summary>
     /// <returns>False if the job is not checked, or no other runner can compute it.</returns>
     public bool TryStart(DispatchedJob job)
     {
@@ -51,7 +51,8 @@ internal sealed class SpotChecks(Func<double> fraction, Random random, IReadOnly
         RunnerState? witness = runners
             .Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
             .Where(runner => runner.LanesOf(job.Function).Speed.Lanes > 0)
-            .MinBy(runner => (runner.IsStraggler, runner.JobCount + runner.SpotChecks.Count));
+            .MinBy(runner =>
+                (runner.IsStraggler, runner.LanesOf(job.Function).Kind.IsSlow, runner.JobCount + runner.SpotChecks.Count));
         witness?.AssignSpotCheck(piece);
         return witness is not null;
     }

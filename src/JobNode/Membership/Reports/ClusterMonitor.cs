@@ -85,6 +85,16 @@ internal sealed partial class ClusterMonitor(
         return view.Tracker?.Connect(node) ?? throw NotLeader();
     }
 
+    /// <summary>Opens the link of one of a node's devices.</summary>
+    /// <exception cref="RpcException">The node has no session with this leader, and so has not been admitted.</exception>
+    public RunnerLink ConnectDevice(Member device)
+    {
+        string node = VoterName.Of(device);
+        return view.Tracker?.Sessions.Any(session => session.Name == node && session.IsConnected) == true
+            ? new RunnerLink($"{node} device {device.Device}")
+            : throw new RpcException(new Status(StatusCode.FailedPrecondition, "The device's node is not connected."));
+    }
+
     /// <summary>Forgets a node that will not come back, unless it is connected.</summary>
     public void Forget(string name) => view.Tracker?.Forget(name);
 
@@ -166,6 +176,11 @@ internal sealed partial class ClusterMonitor(
             member.JobsAssigned = (uint)(work?.JobsByNode.GetValueOrDefault(VoterName.Of(member)) ?? 0);
             member.Quarantine = quarantined.GetValueOrDefault(member.Id)?.Reason ?? "";
             member.PromotionFailure = FailedPromotions.GetValueOrDefault(member.Id)?.Reason ?? "";
+            if (member.IsLeader && work?.LanesWithoutMemory > 0)
+            {
+                member.Warnings.Add("Lanes are idle, because the leader's memory affords no more running jobs. Give the voters "
+                    + "more memory: 64 MiB for each thousand lanes.");
+            }
         }
 
         admission.Room = QueueRoom.Of(report) ?? admission.Room;

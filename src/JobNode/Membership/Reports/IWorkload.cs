@@ -20,4 +20,5 @@ internal interface IWorkload
 /// <summary>Work that the replicated state does not reflect.</summary>
 /// <param name="JobsByNode">The number of jobs assigned to each connected node, by <see cref="VoterName"/>.</param>
 /// <param name="FedShare">See <see cref="Report.FedShare"/>.</param>
-internal sealed record AssignedWork(IReadOnlyDictionary<string, int> JobsByNode, double FedShare);
+/// <param name="LanesWithoutMemory">The lanes that are idle because the leader's memory affords no more running jobs.</param>
+internal sealed record AssignedWork(IReadOnlyDictionary<string, int> JobsByNode, double FedShare, long LanesWithoutMemory);

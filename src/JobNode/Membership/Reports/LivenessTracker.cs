@@ -32,7 +32,7 @@ internal sealed class LivenessTracker(
     /// messages to it fail. This limit catches one that replies to raft but opens no session.</summary>
     private static readonly TimeSpan VoterGracePeriod = TimeSpan.FromSeconds(3);
 
-    /// <summary>The sessions, by <see cref="NodeSession.Name"/>.</summary>
+    /// <summary>The sessions, by <see cref="RunnerLink.Name"/>.</summary>
     private readonly ConcurrentDictionary<string, NodeSession> _sessions = new();
 
     /// <summary>The other voters, by name.</summary>

@@ -130,6 +130,8 @@ internal static class ReportExtensions
             Threads = (uint)alive.Sum(member => member.Threads),
             FullRate = alive.Sum(member => member.FullRate),
             Rate = alive.Sum(member => member.Rate),
+            DeviceFullRate = alive.SelectMany(member => member.Devices).Sum(device => device.FullRate),
+            DeviceRate = alive.SelectMany(member => member.Devices).Sum(device => device.Rate),
         };
     }
 

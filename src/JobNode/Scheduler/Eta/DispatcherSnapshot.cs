@@ -7,7 +7,7 @@ using JobNode.Scheduler.Runners;
 namespace JobNode.Scheduler.Eta;
 
 /// <summary>The dispatcher state that the ETA simulation needs.</summary>
-/// <param name="Nodes">The nodes that accept jobs.</param>
+/// <param name="Nodes">The runners that accept jobs, including those of devices.</param>
 /// <param name="LongJobs">The started long jobs, whose latest progress only the dispatcher knows.</param>
 internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IReadOnlyDictionary<JobId, StartedJob> LongJobs)
 {
@@ -38,7 +38,9 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
         StartedJob Describe(DispatchedJob job)
         {
             var described = new StartedJob(job.Iterations, job.Left, job.IsOverdue, Slowdown: null);
-            if (job is not { Stage: Stage.Assigned, Runner: { AcceptsJobs: true } runner })
+
+            // A job in a slow lane will move to a fast one in its turn.
+            if (job is not { Stage: Stage.Assigned, IsInSlowLane: false, Runner: { AcceptsJobs: true } runner })
             {
                 return described;
             }

@@ -1,6 +1,7 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Scheduler.Runners;
 
 namespace JobNode.Scheduler.Eta;
 
@@ -28,8 +29,11 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     /// <summary>The cursor of <see cref="ReadBatches"/>.</summary>
     private (int Slot, ulong Sequence) _next;
 
-    /// <summary>The cluster's throughputs, by <see cref="HashFunction.Index"/>.</summary>
+    /// <summary>The throughputs of the hash threads, which an autoscaler can add, by <see cref="HashFunction.Index"/>.</summary>
     private ClusterThroughput[] Throughputs { get; init; } = [];
+
+    /// <summary>The other runners.</summary>
+    private Member[] Devices { get; init; } = [];
 
     /// <summary>The predicted initial rate of short jobs; 0 if there are none.</summary>
     public double ShortJobsPerSecond { get; private init; }
@@ -43,9 +47,10 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     public static EtaSnapshot Create(
         DispatcherSnapshot state, Backlog backlog, TimeSpan at, EtaSnapshot? last, double overhead = 0)
     {
-        ClusterThroughput[] throughputs = [.. HashFunction.All.Select(function => new ClusterThroughput(state.Nodes, function))];
-        double[] shortJobsPerSecond = Array.ConvertAll(
-            throughputs, throughput => EtaSimulation.Run(backlog.Groups, throughput, overhead, state.Narrowings));
+        Member[] devices = [.. state.Nodes.Where(node => node.AvoidsRechecks)];
+        Member[] threads = [.. state.Nodes.Where(node => !node.AvoidsRechecks)];
+        ClusterThroughput[] throughputs = [.. HashFunction.All.Select(function => new ClusterThroughput(threads, function))];
+        double[] shortJobsPerSecond = Array.ConvertAll(throughputs, Simulate);
         double[] speeds = TimeSharing.Apply(backlog.Groups, state.Nodes.Sum(node => node.Threads), state.Narrowings);
         foreach (JobGroup group in backlog.Groups)
         {
@@ -61,7 +66,22 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         {
             ShortJobsPerSecond = shortJobsPerSecond.Zip(speeds, (jobs, speed) => jobs * speed).Sum(),
             Throughputs = throughputs,
+            Devices = devices,
         };
+
+        double Simulate(ClusterThroughput ofThreads)
+        {
+            if (devices.Length == 0)
+            {
+                return EtaSimulation.Run(backlog.Groups, ofThreads, overhead, state.Narrowings);
+            }
+
+            // Rechecked jobs stay on the hash threads, and the others hardly need those.
+            ILookup<bool, JobGroup> byStays = backlog.Groups.ToLookup(group => group.Passes > 1 && ofThreads.Lanes > 0);
+            var ofAll = new ClusterThroughput(state.Nodes, ofThreads.Function);
+            return EtaSimulation.Run([.. byStays[true]], ofThreads, overhead, state.Narrowings)
+                + EtaSimulation.Run([.. byStays[false]], ofAll, overhead, state.Narrowings);
+        }
     }
 
     /// <summary>Estimates when a pending job starts and ends.</summary>
@@ -138,9 +158,8 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         {
             double laneRate = cluster.FullRate / cluster.Lanes;
             var demand = new LaneDemand(
-                backlog.Groups
-                    .Where(group => group.Left > 0 && group.Function == cluster.Function)
-                    .Select(group => (group.Jobs * group.Passes, group.Left / laneRate / SecondsLeft(group))),
+                LeaveToThreads(cluster.Function, SecondsLeft)
+                    .Select(each => (each.Jobs * each.Group.Passes, each.Group.Left / laneRate / SecondsLeft(each.Group))),
                 cluster);
             clusters += countLanes(demand) / cluster.Lanes;
         }
@@ -151,6 +170,25 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         {
             double age = Math.Max(0, backlog.TimeMs - group.EnqueuedMs) / 1e3;
             return Math.Max(minTimeLeft.TotalSeconds, drainTarget.TotalSeconds - age);
+        }
+    }
+
+    /// <summary>Returns the jobs of a function, less those that the devices can finish in time, the shortest first.</summary>
+    private IEnumerable<(JobGroup Group, int Jobs)> LeaveToThreads(HashFunction function, Func<JobGroup, double> secondsLeft)
+    {
+        NodeSpeed[] devices = Array.ConvertAll(Devices, device => NodeSpeed.Of(device, function));
+        double freeLanes = devices.Sum(device => device.Lanes);
+        double laneRate = devices.Sum(device => device.FullRate) / Math.Max(1, freeLanes);
+        IEnumerable<JobGroup> groups = backlog.Groups.Where(group => group.Left > 0 && group.Function == function);
+        foreach (JobGroup group in freeLanes > 0 ? groups.OrderBy(group => group.Left) : groups)
+        {
+            double jobsPerLane = group.Passes > 1 ? 0 : Math.Floor(secondsLeft(group) * laneRate / group.Left);
+            int taken = (int)Math.Clamp(freeLanes * jobsPerLane, 0, group.Jobs);
+            freeLanes -= taken / Math.Max(1, jobsPerLane);
+            if (taken < group.Jobs)
+            {
+                yield return (group, group.Jobs - taken);
+            }
         }
     }
 

@@ -11,6 +11,8 @@ namespace JobNode.Scheduler.Queues;
 internal sealed class ClientQueues(int number, FairShares shares, Queue<ReadyQueue> stale)
 {
     private readonly HashSet<DispatchedJob> _unsaved = [];
+    private readonly Standing _inFastLanes = new();
+    private readonly Standing _inSlowLanes = new();
 
     /// <summary>The queues by priority. Most clients use only the lowest.</summary>
     private ReadyQueue?[] _queues = [];
@@ -26,36 +28,30 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<ReadyQue
     /// <summary>The number of the client's assigned jobs.</summary>
     public int Assigned { get; set; }
 
-    /// <summary>The lanes that the client's long jobs claim (<see cref="Lookahead"/>). A rechecked one counts twice.</summary>
-    public double Lanes { get; private set; }
-
     /// <summary>The client's loaded jobs that have made progress since their last checkpoint.</summary>
     public IReadOnlyCollection<DispatchedJob> Unsaved => _unsaved;
 
     /// <summary>The <see cref="FairShares"/> virtual time up to which the client has been served.</summary>
     public long ServedUntil { get; set; }
 
-    /// <summary>The client's entry in <see cref="Shares"/>; null if it had no ready job.</summary>
-    public FairShares.Turn? Turn { get; set; }
+    /// <summary>The queues, from the highest priority down.</summary>
+    public IEnumerable<ReadyQueue> ByPriority => Enumerable.Reverse(_queues).OfType<ReadyQueue>();
 
-    /// <summary>Whether <see cref="Turn"/> may be out of date.</summary>
-    public bool HasChanged { get; set; }
+    /// <summary>Clients share the fast lanes and the slow ones separately.</summary>
+    public Standing StandingIn(bool isSlow) => isSlow ? _inSlowLanes : _inFastLanes;
 
-    /// <summary>The next ready job by priority, or null.</summary>
-    public DispatchedJob? First
+    /// <summary>The next job for a lane of this kind, by priority, or null.</summary>
+    public DispatchedJob? FirstFor(LaneKind kind)
     {
-        get
+        for (int priority = _queues.Length - 1; priority >= 0; priority--)
         {
-            for (int priority = _queues.Length - 1; priority >= 0; priority--)
+            if (_queues[priority]?.FirstFor(kind) is { } job)
             {
-                if (_queues[priority]?.First is { } job)
-                {
-                    return job;
-                }
+                return job;
             }
-
-            return null;
         }
+
+        return null;
     }
 
     /// <summary>Whether one of the client's jobs has this function and length.</summary>
@@ -65,9 +61,10 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<ReadyQue
     public void OnChanged() => shares.OnChanged(this);
 
     /// <param name="lanes">Negative to give lanes up.</param>
-    public void ClaimLanes(double lanes)
+    /// <param name="isSlow">Whether the lanes are slow.</param>
+    public void ClaimLanes(double lanes, bool isSlow)
     {
-        Lanes += lanes;
+        StandingIn(isSlow).Lanes += lanes;
         OnChanged();
     }
 
@@ -97,4 +94,17 @@ internal sealed class ClientQueues(int number, FairShares shares, Queue<ReadyQue
             _unsaved.Remove(job);
         }
     }
+}
+
+/// <summary>A client's place in the competition for the fast lanes, or for the slow ones.</summary>
+internal sealed class Standing
+{
+    /// <summary>The lanes that the client's long jobs claim (<see cref="Lookahead"/>). A rechecked one counts twice.</summary>
+    public double Lanes { get; set; }
+
+    /// <summary>The client's entry in its <see cref="FairShares"/>; null if it had no ready job.</summary>
+    public FairShares.Turn? Turn { get; set; }
+
+    /// <summary>Whether <see cref="Turn"/> may be out of date.</summary>
+    public bool HasChanged { get; set; }
 }

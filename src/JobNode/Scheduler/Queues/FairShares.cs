@@ -1,4 +1,5 @@
 using JobNode.Hashing;
+using JobNode.Scheduler.Runners;
 
 namespace JobNode.Scheduler.Queues;
 
@@ -17,8 +18,8 @@ internal sealed class FairShares(HashFunction function, bool isShort)
     /// <summary>The most time slices that count against a client, which may have had the lanes to itself for weeks.</summary>
     private const ulong MaxLeadSlices = 16;
 
-    private readonly SortedSet<Turn> _order = [];
-    private readonly List<ClientQueues> _changed = [];
+    private readonly ClientOrder _forFastLanes = new(LaneKind.Fast);
+    private readonly ClientOrder _forSlowLanes = new(LaneKind.Slow);
 
     /// <summary>This counts iterations per client. A client that was idle resumes from here, so it cannot save up.</summary>
     private long _virtualTime;
@@ -35,30 +36,15 @@ internal sealed class FairShares(HashFunction function, bool isShort)
 
     public void OnChanged(ClientQueues queues)
     {
-        if (!queues.HasChanged)
-        {
-            queues.HasChanged = true;
-            _changed.Add(queues);
-        }
+        _forFastLanes.OnChanged(queues);
+        _forSlowLanes.OnChanged(queues);
     }
 
-    /// <summary>Returns the next job of the client whose turn it is, or null.</summary>
-    public DispatchedJob? Peek()
-    {
-        // A client without competitors needs no place in the order until one appears.
-        if (_changed is [var only] && _order.Count == (only.Turn is null ? 0 : 1))
-        {
-            return only.First;
-        }
+    /// <summary>Returns the next job of the client whose turn it is for a lane of this kind, or null.</summary>
+    public DispatchedJob? Peek(LaneKind kind) => (kind.IsSlow ? _forSlowLanes : _forFastLanes).Peek(kind);
 
-        foreach (ClientQueues queues in _changed)
-        {
-            Update(queues);
-        }
-
-        _changed.Clear();
-        return _order.Count == 0 ? null : _order.Min.ClientQueues.First;
-    }
+    /// <summary>Returns the clients that have a job without a lane.</summary>
+    public IEnumerable<ClientQueues> ListWaiting() => _forSlowLanes.Sort().Select(turn => turn.ClientQueues);
 
     /// <summary>Charges a client for a job's assignment. A long job is preemptible, so it is charged as it runs.</summary>
     public void OnAssigning(DispatchedJob job)
@@ -85,21 +71,71 @@ internal sealed class FairShares(HashFunction function, bool isShort)
         OnChanged(queues);
     }
 
-    private void Update(ClientQueues queues)
+    /// <summary>The clients that wait for the fast lanes, or for the slow ones. They are sorted on demand.</summary>
+    private sealed class ClientOrder(LaneKind lanes)
     {
-        Turn? turn = queues.First is { } next ? new Turn(next.Rank, queues.Lanes, queues.ServedUntil, queues) : null;
-        if (queues.Turn is { } previous && previous != turn)
+        private readonly SortedSet<Turn> _order = [];
+        private readonly List<ClientQueues> _changed = [];
+
+        public void OnChanged(ClientQueues queues)
         {
-            _order.Remove(previous);
+            Standing standing = queues.StandingIn(lanes.IsSlow);
+            if (!standing.HasChanged)
+            {
+                standing.HasChanged = true;
+                _changed.Add(queues);
+            }
         }
 
-        if (turn is { } current && current != queues.Turn)
+        public DispatchedJob? Peek(LaneKind kind)
         {
-            _order.Add(current);
+            // A client without competitors needs no place in the order until one appears.
+            if (_changed is [var only] && _order.Count == (only.StandingIn(lanes.IsSlow).Turn is null ? 0 : 1))
+            {
+                return only.FirstFor(kind);
+            }
+
+            if (Sort().Count == 0)
+            {
+                return null;
+            }
+
+            return _order.Min.ClientQueues.FirstFor(kind) ?? FindAmongAll(kind);
         }
 
-        queues.Turn = turn;
-        queues.HasChanged = false;
+        public SortedSet<Turn> Sort()
+        {
+            foreach (ClientQueues queues in _changed)
+            {
+                Update(queues);
+            }
+
+            _changed.Clear();
+            return _order;
+        }
+
+        /// <summary>Passes over the clients that have only rechecked jobs.</summary>
+        private DispatchedJob? FindAmongAll(LaneKind kind) =>
+            _order.Select(turn => turn.ClientQueues.FirstFor(kind)).FirstOrDefault(job => job is not null);
+
+        private void Update(ClientQueues queues)
+        {
+            Standing standing = queues.StandingIn(lanes.IsSlow);
+            DispatchedJob? next = queues.FirstFor(lanes);
+            Turn? turn = next is null ? null : new Turn(next.Rank, standing.Lanes, queues.ServedUntil, queues);
+            if (standing.Turn is { } previous && previous != turn)
+            {
+                _order.Remove(previous);
+            }
+
+            if (turn is { } current && current != standing.Turn)
+            {
+                _order.Add(current);
+            }
+
+            standing.Turn = turn;
+            standing.HasChanged = false;
+        }
     }
 
     /// <summary>A copy of a client's sort key, which must not change while it is in the set.</summary>

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
+using JobNode.Scheduler.Runners;
 
 namespace JobNode.Scheduler.Queues;
 
@@ -47,15 +48,18 @@ internal sealed class LoadedJobs
     /// <summary>The iterations that runners have reported, but that are not in the log yet.</summary>
     public double UnsavedIterations => _shares.Sum(shares => (double)shares.UnsavedIterations);
 
-    /// <summary>The job that would get the next free capacity for this function and length, or null.</summary>
-    public DispatchedJob? Next(HashFunction function, bool isShort) => _shares[KindOf(function, isShort)].Peek();
+    /// <summary>Below this many ready jobs, more are loaded from the replicated state.</summary>
+    public int ReadyLowWatermark { get; set; } = SchedulingPolicy.ReadyLowWatermark;
 
-    /// <summary>Whether a job of this function waits for a runner. A queue that a pass has emptied is stale.</summary>
+    public FairShares SharesOf(HashFunction function, bool isShort) => _shares[KindOf(function, isShort)];
+
+    /// <summary>Whether a job of this function waits for a fast lane. A queue that a pass has emptied is stale.</summary>
     public bool HasWaiting(HashFunction function) =>
-        (Next(function, isShort: true) ?? Next(function, isShort: false)) is not null
+        SharesOf(function, isShort: true).Peek(LaneKind.Fast) is not null
+        || SharesOf(function, isShort: false).Peek(LaneKind.Fast) is not null
         || _stale.Any(queue => queue.ClientQueues.Function == function && queue.Unloaded.Min is not null);
 
-    public Preemption PreemptionOf(HashFunction function) => _shares[KindOf(function, isShort: false)].Preemption;
+    public Preemption PreemptionOf(HashFunction function) => SharesOf(function, isShort: false).Preemption;
 
     public DispatchedJob? Find(JobId id) => _jobs.TryGetValue(id, out DispatchedJob? job) ? job : null;
 
@@ -190,9 +194,9 @@ internal sealed class LoadedJobs
     {
         // A client that keeps many jobs in flight needs as many ready ones, however many clients are idle.
         int lowWatermark = Math.Clamp(
-            (SchedulingPolicy.ReadyLowWatermark / _clients.Count) + (2 * queue.ClientQueues.Assigned),
+            (ReadyLowWatermark / _clients.Count) + (2 * queue.ClientQueues.Assigned),
             SchedulingPolicy.MinReadyPerQueue,
-            SchedulingPolicy.ReadyLowWatermark);
+            ReadyLowWatermark);
         bool isDone = Load(tables, pending, queue, lowWatermark);
         _read.Clear();
         isDone &= queue.Aging.TakeOverdue(tables, pending, queue.ClientQueues, _read);

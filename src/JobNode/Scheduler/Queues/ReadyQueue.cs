@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Scheduler.Runners;
 
 namespace JobNode.Scheduler.Queues;
 
@@ -14,6 +15,12 @@ internal sealed class ReadyQueue(ClientQueues queues, int priority, Queue<ReadyQ
 {
     private readonly SortedJobs _ready = new();
 
+    /// <summary>These are apart, so that they do not hold up the others for a runner that avoids them.</summary>
+    private readonly SortedJobs _rechecked = new();
+
+    /// <summary>The long jobs that run in slow lanes, and wait for fast ones (<see cref="LaneKind"/>).</summary>
+    private readonly SortedJobs _inSlowLanes = new();
+
     public ClientQueues ClientQueues => queues;
 
     /// <summary>The index of the replicated queue that holds these jobs, among others.</summary>
@@ -26,23 +33,49 @@ internal sealed class ReadyQueue(ClientQueues queues, int priority, Queue<ReadyQ
     /// <summary>Whether the queue is waiting for <see cref="LoadedJobs.Refill(JobTables)"/>.</summary>
     public bool IsStale { get; set; }
 
-    public int ReadyCount => _ready.Count;
+    /// <summary>The number of loaded jobs that have no lane.</summary>
+    public int ReadyCount => _ready.Count + _rechecked.Count;
 
-    public DispatchedJob? First => _ready.First;
+    /// <summary>The iterations that the jobs up to <see cref="Last"/> have left.</summary>
+    public double ReadyIterations => (double)_ready.Iterations;
+
+    /// <summary>The lowest-ranked job that any runner can take, or null.</summary>
+    public DispatchedJob? Last => _ready.FindLast(_ => true);
 
     /// <summary>The lowest-ranked ready job that can be unloaded without losing state, or null.</summary>
-    public DispatchedJob? LastUnstarted => _ready.FindLast(job => job.IsUnstarted);
-
-    public void Add(DispatchedJob job)
+    public DispatchedJob? LastUnstarted
     {
-        _ready.Add(job);
-        queues.OnChanged();
-        MarkStale();
+        get
+        {
+            DispatchedJob? plain = _ready.FindLast(job => job.IsUnstarted);
+            DispatchedJob? rechecked = _rechecked.FindLast(job => job.IsUnstarted);
+            return SortedJobs.Earlier(plain, rechecked) == plain ? rechecked ?? plain : plain ?? rechecked;
+        }
     }
 
-    public void Remove(DispatchedJob job)
+    /// <summary>The next job for a lane of this kind, or null.</summary>
+    public DispatchedJob? FirstFor(LaneKind kind)
     {
-        _ready.Remove(job);
+        DispatchedJob? first = kind.TakesRechecked ? SortedJobs.Earlier(_ready.First, _rechecked.First) : _ready.First;
+        DispatchedJob? running = kind.IsSlow ? null : _inSlowLanes.First;
+        return running is not null && kind.Takes(running) ? SortedJobs.Earlier(first, running) : first;
+    }
+
+    /// <summary>Adds a job that is queued, or runs in a slow lane.</summary>
+    /// <returns>The place from which to <see cref="Remove"/> it.</returns>
+    public SortedJobs Add(DispatchedJob job)
+    {
+        SortedJobs queued = job.IsRechecked ? _rechecked : _ready;
+        SortedJobs place = job.Stage == Stage.Assigned ? _inSlowLanes : queued;
+        place.Add(job);
+        queues.OnChanged();
+        MarkStale();
+        return place;
+    }
+
+    public void Remove(DispatchedJob job, SortedJobs place)
+    {
+        place.Remove(job);
         queues.OnChanged();
         MarkStale();
     }

@@ -15,14 +15,14 @@ internal sealed class SortedJobs
 
     public int Count => _list.Count + _tree.Count;
 
-    public DispatchedJob? First
-    {
-        get
-        {
-            DispatchedJob? listed = _list.First?.Value;
-            return _tree.Min is { } other && (listed is null || Compare(other, listed) < 0) ? other : listed;
-        }
-    }
+    /// <summary>The iterations that the jobs had left when they were added.</summary>
+    public UInt128 Iterations { get; private set; }
+
+    public DispatchedJob? First => Earlier(_list.First?.Value, _tree.Min);
+
+    /// <summary>Returns the job that runs first, or null if both are.</summary>
+    public static DispatchedJob? Earlier(DispatchedJob? one, DispatchedJob? other) =>
+        other is not null && (one is null || Compare(other, one) < 0) ? other : one;
 
     public DispatchedJob? FindLast(Func<DispatchedJob, bool> isMatch)
     {
@@ -43,6 +43,7 @@ internal sealed class SortedJobs
 
     public void Add(DispatchedJob job)
     {
+        Iterations += job.ReadyKey.Left;
         if (_list.Last is not { } last || Compare(last.Value, job) < 0)
         {
             job.ReadyNode = _list.AddLast(job);
@@ -55,6 +56,7 @@ internal sealed class SortedJobs
 
     public void Remove(DispatchedJob job)
     {
+        Iterations -= job.ReadyKey.Left;
         if (job.ReadyNode is { } node)
         {
             _list.Remove(node);

@@ -97,6 +97,17 @@ internal sealed class Lookahead(RunnerLanes lanes)
         }
     }
 
+    /// <summary>Moves the clients' claims from their shares of one kind of lanes to those of another.</summary>
+    public void MoveClaims(LaneKind from, LaneKind to)
+    {
+        foreach (Assignment assignment in _assignments.Values)
+        {
+            double claim = assignment.Claim * (assignment.Standby is null ? 1 : _standbyWeight) * assignment.Job.Passes;
+            assignment.Job.ClientQueues.ClaimLanes(-claim, from.IsSlow);
+            assignment.Job.ClientQueues.ClaimLanes(claim, to.IsSlow);
+        }
+    }
+
     public void OnTick()
     {
         _tick++;
@@ -147,7 +158,7 @@ internal sealed class Lookahead(RunnerLanes lanes)
             change *= _standbyWeight;
         }
 
-        assignment.Job.ClientQueues.ClaimLanes(change * assignment.Job.Passes);
+        assignment.Job.ClientQueues.ClaimLanes(change * assignment.Job.Passes, lanes.Kind.IsSlow);
     }
 
     private void WeighSuccessors()
@@ -161,7 +172,8 @@ internal sealed class Lookahead(RunnerLanes lanes)
 
         foreach (Assignment successor in _standby)
         {
-            successor.Job.ClientQueues.ClaimLanes(successor.Claim * (weight - _standbyWeight) * successor.Job.Passes);
+            double change = successor.Claim * (weight - _standbyWeight);
+            successor.Job.ClientQueues.ClaimLanes(change * successor.Job.Passes, lanes.Kind.IsSlow);
         }
 
         _standbyWeight = weight;

@@ -18,6 +18,8 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
     public NodeSpeed Speed { get; private set; }
 
+    public LaneKind Kind { get; private set; } = LaneKind.Fast;
+
     public Lookahead Lookahead => field ??= new Lookahead(this);
 
     public IReadOnlyCollection<DispatchedJob> ShortJobs => _shortJobs;
@@ -40,6 +42,25 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
     public void UpdateSpeed() => Speed = NodeSpeed.Of(runner.Member, function);
 
+    public void ChangeKind(LaneKind kind)
+    {
+        Lookahead.MoveClaims(Kind, kind);
+        Kind = kind;
+        foreach (DispatchedJob job in LongJobs)
+        {
+            job.Resort();
+        }
+    }
+
+    /// <summary>Estimates when the leader would have the result of a short job, if it assigned the job now.</summary>
+    public double SecondsToFinishShort(DispatchedJob job)
+    {
+        double chains = Lookahead.Started + Math.Min(_shortJobs.Count + 1, Speed.Lanes);
+        double rate = Speed.LaneRate * CpuShare * Math.Min(1, Speed.Lanes / chains);
+        double queued = _shortJobs.Count < Speed.Lanes ? 0 : _shortIterations / Speed.Lanes;
+        return ((queued + job.Left) / rate) + (2 * runner.Member.TurnSeconds) + runner.Pacing.LookaheadSeconds;
+    }
+
     public bool HasRoom(bool isShort) => double.IsFinite(Load(isShort));
 
     /// <summary>
@@ -53,7 +74,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
         int allJobs = runner.JobCount;
 
         // A flood of tiny jobs can keep a runner at its limit, which must not block its lanes for long ones.
-        long maxJobs = runner.MaxJobs + (isShort ? 0 : speed.Lanes);
+        long maxJobs = runner.MaxJobs + (isShort ? 0 : Math.Min(speed.Lanes, runner.MaxJobs / 2));
         if (!runner.AcceptsJobs || speed.Lanes == 0 || allJobs + runner.Unacked >= maxJobs || (isShort && IsAtLocalLimit))
         {
             return double.PositiveInfinity;
@@ -73,7 +94,7 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
             return 1 + ((double)jobs / speed.Lanes);
         }
 
-        double fill = isShort ? _shortIterations / ShortPrefetch() : Lookahead.ClaimedLanes / speed.Lanes;
+        double fill = isShort ? ShortFill() : Lookahead.ClaimedLanes / speed.Lanes;
         return fill < 1 ? 2 + fill : double.PositiveInfinity;
     }
 
@@ -108,12 +129,16 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
     }
 
     /// <summary>
-    /// The prefetch window in iterations. It covers the wait for the leader only for lanes that would be idle meanwhile, because
-    /// every short job that a runner holds takes turns from its long ones.
+    /// The used fraction of the prefetch window. The window covers the wait for the leader only for lanes that would be idle
+    /// meanwhile, because every short job that a runner holds takes turns from its long ones.
     /// </summary>
-    private double ShortPrefetch()
+    private double ShortFill()
     {
         long freeLanes = Math.Max(0, Speed.Lanes - Lookahead.Count);
-        return Speed.ShortPrefetch + (freeLanes * Speed.LaneRate * runner.Pacing.LookaheadSeconds);
+        double waitSeconds = runner.Pacing.LookaheadSeconds + (2 * runner.Member.TurnSeconds);
+        double fill = _shortIterations / (Speed.ShortPrefetch + (freeLanes * Speed.LaneRate * waitSeconds));
+
+        // Jobs that start in the same turn end in the same turn, so every lane needs its successor at once.
+        return runner.Member.TurnSeconds > 0 ? Math.Min(fill, _shortJobs.Count / Math.Max(1, 2.0 * freeLanes)) : fill;
     }
 }

@@ -33,7 +33,15 @@ internal sealed class RunnerState
     public Pacing Pacing { get; private set; } = Pacing.None;
 
     /// <summary>Bounds its assigned jobs plus its uncommitted results.</summary>
-    public long MaxJobs => Pacing.JobsPerRunner + (SchedulingPolicy.JobsPerLane * Member.Lanes);
+    public long MaxJobs => Pacing.JobsPerRunner + Math.Min(WantedAllowance, Allowance);
+
+    public long WantedAllowance => SchedulingPolicy.JobsPerLane * (long)Member.Lanes;
+
+    /// <summary>What the leader's memory leaves for this runner's lanes (<see cref="JobAllowances"/>).</summary>
+    public long Allowance { get; set; } = long.MaxValue;
+
+    /// <summary>Whether its lanes are slow for <see cref="HashFunction.Baseline"/>.</summary>
+    public bool IsSlow => LanesOf(HashFunction.Baseline).Kind.IsSlow;
 
     /// <summary>Identifies the load by which <see cref="Placement"/> has ranked the runner.</summary>
     public int Version { get; private set; }
@@ -146,9 +154,15 @@ internal sealed class RunnerState
     /// <summary>The fraction of the CPU time that a function gets while others compete with it.</summary>
     public double ShareOf(HashFunction function) => _shares.Length == 0 ? 1.0 / _lanes.Length : _shares[function.Index];
 
-    /// <summary>Gives the runner a ready job, and charges its client.</summary>
+    /// <summary>Gives the runner a job that waits for it, and charges its client.</summary>
     public void Assign(DispatchedJob job)
     {
+        if (job.IsInSlowLane)
+        {
+            // It would cost more to wait for the slow lane's final progress than to repeat that.
+            job.Runner!.Outbox.Revoke(job);
+        }
+
         job.ClientQueues.Shares.OnAssigning(job);
         job.AssignTo(this);
         Outbox.Assign(job);
