@@ -22,7 +22,7 @@ install -D -m 755 "$binary$([ "$machine" = "$own" ] || echo "-$machine")" "$tree
 install -D -m 755 deploy/instance/ec2.sh "$tree/usr/lib/jobnode/ec2"
 install -D -m 755 deploy/instance/ec2-backup.sh "$tree/usr/lib/jobnode/ec2-backup"
 install -D -m 755 deploy/systemd/backup.sh "$tree/usr/lib/jobnode/backup"
-install -D -m 644 deploy/systemd/jobnode.env "$tree/usr/lib/jobnode/jobnode.env"
+install -D -m 644 -t "$tree/usr/lib/jobnode" deploy/systemd/{jobnode.env,gpu.conf}
 install -D -m 644 -t "$tree/usr/lib/systemd/system" deploy/systemd/*.{service,timer}
 install -D -m 644 deploy/systemd/sysusers.conf "$tree/usr/lib/sysusers.d/jobnode.conf"
 install -D -m 644 deploy/systemd/tmpfiles.conf "$tree/usr/lib/tmpfiles.d/jobnode.conf"

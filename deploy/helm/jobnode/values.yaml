@@ -37,6 +37,8 @@ workers:
   # Ignored while autoscaling is enabled.
   replicas: 1
   threads: 1
+  # "auto" computes on the pod's GPUs too. That needs another image: see docs/gpu-nodes.md.
+  gpu: ""
   resources:
     requests: {cpu: 500m, memory: 256Mi}
     limits: {memory: 512Mi}

@@ -355,6 +355,7 @@ internal sealed record QueueStatus(
 /// another node. Nodes before 0.29 omit this.</param>
 /// <param name="OnLoopback">True if other nodes cannot reach it, because its cluster port is on loopback.</param>
 /// <param name="AddressProblem">The warning that says why the leader cannot call it, or null.</param>
+/// <param name="Devices">The devices of its --gpu, or null if it has none. The lanes and rates above leave them out.</param>
 internal sealed record MemberStatus(
     string Id,
     string Address,
@@ -383,7 +384,25 @@ internal sealed record MemberStatus(
     IReadOnlyList<string>? SetAside = null,
     string? Name = null,
     bool OnLoopback = false,
-    string? AddressProblem = null) : IHasRole;
+    string? AddressProblem = null,
+    IReadOnlyList<DeviceStatus>? Devices = null) : IHasRole;
+
+/// <summary>A GPU, or another OpenCL device, that a node is to compute on.</summary>
+/// <param name="Number">Its number in --gpu.</param>
+/// <param name="Name">Its driver's name for it; empty until it has been found.</param>
+/// <param name="Lanes">Number of chains that it can compute at once; 0 while it is being opened, or has a problem.</param>
+/// <param name="LanesBusy">Number of chains that it is computing.</param>
+/// <param name="IterationsPerSecond">Capacity with all lanes busy.</param>
+/// <param name="IterationsPerSecondNow">Throughput over the last few seconds.</param>
+/// <param name="Problem">Why it computes nothing, or null.</param>
+internal sealed record DeviceStatus(
+    int Number,
+    string Name,
+    int Lanes,
+    int LanesBusy,
+    double IterationsPerSecond,
+    double IterationsPerSecondNow,
+    string? Problem);
 
 /// <summary>The response to <c>GET /caller</c>.</summary>
 /// <param name="Name">The caller's token name, or its address if there is no token.</param>

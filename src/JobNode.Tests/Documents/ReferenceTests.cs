@@ -1,3 +1,4 @@
+using JobNode.Hashing.Gpus;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
@@ -18,10 +19,15 @@ public sealed class ReferenceTests
     [Fact]
     public async Task The_reference_matches_the_program()
     {
-        // The certificate gives the expiry metric a sample, and with it its labels.
+        // The certificate and the GPU give their metrics a sample, and with it their labels.
         using var certificates = new CertificateFolder();
-        await using var cluster = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { ApiTls = certificates.Make("a"), ApiAlsoPlain = true });
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with
+        {
+            ApiTls = certificates.Make("a"),
+            ApiAlsoPlain = true,
+            Gpus = GpuChoice.Of(0),
+            StartGpuDriver = _ => null,
+        });
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
 

@@ -20,9 +20,9 @@ public sealed class ObserverLoopTests
     /// <summary>Without these, a node cannot work, or its readiness would be untrue. So their failure restarts it.</summary>
     private static readonly string[] Essential =
     [
-        "ClockCorrection", "ClusterJoiner", "ClusterMonitor", "CommitProber", "ConfigSync", "LeaderConfig", "LeaderServiceHost",
-        "RaftStartup", "Rejoiner", "Replicator", "RetentionSweeper", "RunnerService", "SchedulerService", "SelfQuarantine",
-        "SenderLeases", "VoterReconciler", "Watchdog",
+        "ClockCorrection", "ClusterJoiner", "ClusterMonitor", "CommitProber", "ConfigSync", "DeviceService", "LeaderConfig",
+        "LeaderServiceHost", "RaftStartup", "Rejoiner", "Replicator", "RetentionSweeper", "RunnerService", "SchedulerService",
+        "SelfQuarantine", "SenderLeases", "VoterReconciler", "Watchdog",
     ];
 
     /// <summary>This only advises too, but it sets its own pace, and has its own log event for a failure.</summary>

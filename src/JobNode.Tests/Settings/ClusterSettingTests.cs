@@ -15,6 +15,7 @@ public sealed class ClusterSettingTests
         "Isa", "LogJson", "ClusterTls", "ApiTls", "ApiAlsoPlain", "JoinTokenFile", "ApiTokenFile", "AllowedHosts", "Insecure",
         "MaxConnections", "MaxMemoryBytes", "MinFreeDiskBytes", "IdleTimeout", "MaxResponseBufferBytes", "EntriesPerSnapshot",
         "JournalSegmentBytes", "OwnsProcess", "PreferredHost", "IsEnrolled", "GivenSettings", "StateFolders", "AllowanceBytes",
+        "Gpus", "StartGpuDriver", "GpuFault",
     ];
 
     [Fact]

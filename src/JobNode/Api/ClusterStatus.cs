@@ -61,7 +61,8 @@ internal sealed record ClusterStatus(
     public string NameOfSelf() =>
         Nodes.FirstOrDefault(node => node.Id == Node.Id)?.Name ?? NodeName.Of(Node.ApiAddress, Node.Address);
 
-    public bool HasComputingNode() => Nodes.Any(node => node is { Alive: true, HashThreads: > 0, Quarantine: null });
+    public bool HasComputingNode() => Nodes.Any(node => node is { Alive: true, Quarantine: null }
+        && (node.HashThreads > 0 || node.Devices?.Any(device => device.Problem is null) == true));
 
     public bool HasQuarantinedNode() => Nodes.Any(node => node is { Alive: true, Quarantine: not null });
 

@@ -1,4 +1,5 @@
 using JobNode.Client.Settings;
+using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
 using JobNode.Runtime;
 using JobNode.Settings;
@@ -28,11 +29,12 @@ internal static partial class Banner
         string scheme = options.ApiTls is null ? "http" : "https";
         IEnumerable<string> peers = options.IsEnrolled ? node.GetRequiredService<AddressBook>().OtherVoterAddresses : self.Peers;
         string[] others = [.. peers.Where(peer => peer != self.Cluster)];
+        string gpus = options.Gpus == GpuChoice.Off ? "" : ", and --gpu: see 'jobnode status --verbose'";
         string text = $"""
             jobnode {BuildInfo.Version} is running
               page and API  {scheme}://{self.Api}{DescribeReach(self)}
               other nodes   {(others.Length == 0 ? "none" : string.Join(", ", others))}
-              hashing       {HumanFormat.Count(options.HashThreads, "thread")}, {kernel.Baseline.Name}
+              hashing       {HumanFormat.Count(options.HashThreads, "thread")}, {kernel.Baseline.Name}{gpus}
               data          {options.DataDirectory}
 
             """;

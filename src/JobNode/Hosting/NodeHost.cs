@@ -29,7 +29,10 @@ internal static partial class NodeHost
         }
 
         PortBinding.RequireUsable(options);
-        options = FitLog(options);
+        options = FitLog(options) with
+        {
+            GpuFault = KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.GpuVariable), KernelFault.GpuVariable),
+        };
         KernelCatalog kernel = KernelCatalog.Create(
             options.Isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
         var loop = new RestartLoop(() => NodeApp.Create(options, directory, kernel, TimeProvider.System), OnStarted);

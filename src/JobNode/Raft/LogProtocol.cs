@@ -39,6 +39,9 @@ internal static class LogProtocol
     /// <summary>ChainState.is_rechecked, which only runners read.</summary>
     public const uint Rechecks = 19;
 
+    /// <summary>The first protocol whose leaders accept the streams of devices.</summary>
+    public const uint Devices = 19;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 

@@ -1,4 +1,5 @@
 using JobNode.Hashing.Kernels;
+using JobNode.Runner.Devices;
 using JobNode.Runtime;
 using JobNode.Settings;
 
@@ -12,5 +13,7 @@ internal static class RunnerRegistration
             provider.GetRequiredService<NodeOptions>().HashThreads, kernel, provider.GetRequiredService<ILogger<HashPool>>()))
         .AddSingleton<LeaderWatch>()
         .AddHostedSingleton<SelfQuarantine>()
+        .AddHostedSingleton<DeviceService>()
+        .AddSingleton<DeviceSessions>()
         .AddHostedSingleton<RunnerService>();
 }

@@ -6,7 +6,9 @@ using JobNode.Health;
 using JobNode.Membership.Joining;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Raft.Proposing;
+using JobNode.Runner.Devices;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Settings;
@@ -25,6 +27,8 @@ internal sealed partial class RunnerService(
     LeaderWatch leaderWatch,
     SchedulerService scheduler,
     HashPool pool,
+    DeviceService devices,
+    DeviceSessions deviceSessions,
     KernelCatalog kernel,
     NodeHealth health,
     NodeDescription description,
@@ -116,13 +120,27 @@ internal sealed partial class RunnerService(
 
     private async Task WorkForAsync(Leader leader, CancellationToken token)
     {
-        using var session = new RunnerSession(pool, MeasureAndDescribe, report => OnReport(leader.Address, report), time);
+        var welcomesDevices = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (leader.IsSelf)
+        {
+            welcomesDevices.SetResult();
+        }
+
+        using var session = new RunnerSession(pool, MeasureAndDescribe, OnReport, time);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(token);
-        Task working = session.RunAsync(Connect, _leaving.Task, stop.Token);
+
+        // The end of the node's stream aborts those of its devices, so they leave first.
+        Task onDevices = deviceSessions.RunAsync(Connect, welcomesDevices.Task, _leaving.Task, stop.Token);
+        Task working = session.RunAsync(Connect, Task.WhenAll(_leaving.Task, onDevices), stop.Token);
         Task watching = leaderWatch.WaitForSuccessorAsync(leader, stop.Token);
-        Task first = await Task.WhenAny(working, watching);
+        Task first = await Task.WhenAny(working, watching, onDevices);
+        if (first == onDevices && first.IsCompletedSuccessfully)
+        {
+            first = await Task.WhenAny(working, watching);
+        }
+
         await stop.CancelAsync();
-        await Task.WhenAll(working, watching).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(working, watching, onDevices).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await first;
         if (first == watching)
         {
@@ -143,13 +161,17 @@ internal sealed partial class RunnerService(
 
             return leader.Rpc.Work(cancellationToken: ended);
         }
-    }
 
-    private void OnReport(string leader, Report report)
-    {
-        reports.OnReport(leader, report);
-        _lostLeader = null;
-        _failure = null;
+        void OnReport(Report report)
+        {
+            reports.OnReport(leader.Address, report);
+            _lostLeader = null;
+            _failure = null;
+            if (report.Members.Any(member => member is { IsLeader: true, Protocol: >= LogProtocol.Devices }))
+            {
+                welcomesDevices.TrySetResult();
+            }
+        }
     }
 
     private Member MeasureAndDescribe()
@@ -179,6 +201,7 @@ internal sealed partial class RunnerService(
             };
         }
 
+        me.Devices.Add(devices.Slots.Select(slot => slot.Describe()));
         me.Rate = _rates.Throughput;
         me.IsStarved = pool.IsProbing;
         return me;

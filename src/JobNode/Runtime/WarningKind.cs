@@ -33,6 +33,9 @@ internal enum WarningKind
     DiskSlow,
     CpuContention,
 
+    /// <summary>A device of <c>--gpu</c> is missing, or has failed.</summary>
+    Gpu,
+
     /// <summary>Its directory holds files of a version whose log it cannot read.</summary>
     LegacyData,
 

@@ -1,5 +1,7 @@
 using JobNode.Client.Platform;
 using JobNode.Client.Settings;
+using JobNode.Hashing.Gpus;
+using JobNode.Hashing.Kernels;
 using JobNode.Jobs.Sharing;
 
 namespace JobNode.Settings;
@@ -41,7 +43,14 @@ internal sealed record NodeOptions
     public int? Threads { get; init; }
     public int HashThreads => Threads ?? Environment.ProcessorCount;
     public string? Isa { get; init; }
+    public GpuChoice Gpus { get; init; } = GpuChoice.Off;
     public bool LogJson { get; init; }
+
+    /// <summary>Starts an OpenCL driver, or returns null if the machine has none. Tests and benchmarks simulate one.</summary>
+    public Func<CancellationToken, IGpuDriver?> StartGpuDriver { get; init; } = DriverProcess.Start;
+
+    /// <summary>The injected fault, which is null except in tests.</summary>
+    public KernelFault? GpuFault { get; init; }
 
     /// <summary>The fraction of work that is spot-checked, from 0 to 1.</summary>
     public double VerifyShare { get; init; } = 0.001;

@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using Google.Protobuf.Collections;
 using Grpc.Core;
+using JobNode.Hashing.Gpus;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Storage;
@@ -20,7 +21,9 @@ internal sealed class ComputeOnlyHeartbeats(IAsyncStreamReader<FromRunner> strea
     private const int MaxMemberBytes = 128 << 10;
     private const uint MaxThreads = 4_096;
     private const uint MaxLanesPerThread = 128;
+    private const uint MaxLanesPerDevice = 1 << 18;
     private const double MaxRate = 1e15;
+    private const double MaxTurnSeconds = 1;
 
     private Member? _first;
 
@@ -51,6 +54,8 @@ internal sealed class ComputeOnlyHeartbeats(IAsyncStreamReader<FromRunner> strea
         requireOwnName(node);
         Member first = _first ?? node;
         Require(node.Id == first.Id && VoterName.Of(node) == VoterName.Of(first), "renames the node");
+        Require(node.Device == first.Device, "changes the device");
+        Require(Math.Max(node.Device, node.Devices.Count) <= GpuChoice.MaxDevices, "has too many devices");
         Require(node.CalculateSize() <= MaxMemberBytes, "is too large");
         Require(AreSettings(node.Settings), "has unreadable settings");
     }
@@ -75,21 +80,35 @@ internal sealed class ComputeOnlyHeartbeats(IAsyncStreamReader<FromRunner> strea
     private static void LimitSpeeds(Member node)
     {
         node.Threads = Math.Min(node.Threads, MaxThreads);
-        uint maxLanes = node.Threads * MaxLanesPerThread;
+        uint maxLanes = node.Device > 0 && node.Threads > 0 ? MaxLanesPerDevice : node.Threads * MaxLanesPerThread;
         double minRate = node.Threads > 0 ? 1 : 0;
         node.Rate = Clamp(node.Rate, 0, MaxRate);
         node.Lanes = Math.Min(node.Lanes, maxLanes);
         node.NarrowLanes = Math.Min(node.NarrowLanes, MaxLanesPerThread);
         node.FullRate = Clamp(node.FullRate, minRate, MaxRate);
         node.ChainRate = Clamp(node.ChainRate, minRate, MaxRate);
+        node.TurnSeconds = Clamp(node.TurnSeconds, 0, MaxTurnSeconds);
         LimitShares(node.LaneShares, node.Threads);
-        foreach (Speed speed in node.Speeds.Values)
+        LimitSpeeds(node.Speeds.Values, node.Threads, maxLanes);
+        foreach (Device device in node.Devices)
+        {
+            device.Lanes = Math.Min(device.Lanes, MaxLanesPerDevice);
+            device.Rate = Clamp(device.Rate, 0, MaxRate);
+            device.FullRate = Clamp(device.FullRate, Math.Min(1, device.Lanes), MaxRate);
+            LimitSpeeds(device.Speeds.Values, threads: 1, MaxLanesPerDevice);
+        }
+    }
+
+    private static void LimitSpeeds(IEnumerable<Speed> speeds, uint threads, uint maxLanes)
+    {
+        double minRate = threads > 0 ? 1 : 0;
+        foreach (Speed speed in speeds)
         {
             speed.Lanes = Math.Min(speed.Lanes, maxLanes);
             speed.NarrowLanes = Math.Min(speed.NarrowLanes, MaxLanesPerThread);
             speed.FullRate = Clamp(speed.FullRate, minRate, MaxRate);
             speed.ChainRate = Clamp(speed.ChainRate, minRate, MaxRate);
-            LimitShares(speed.LaneShares, node.Threads);
+            LimitShares(speed.LaneShares, threads);
         }
     }
 

@@ -129,6 +129,9 @@ spec:
         {{- if not (kindIs "invalid" $values.threads) }}
         - {name: JOBNODE_THREADS, value: {{ $values.threads | quote }}}
         {{- end }}
+        {{- with $values.gpu }}
+        - {name: JOBNODE_GPU, value: {{ . | quote }}}
+        {{- end }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -29,6 +29,12 @@ import { confirmRequest } from "./confirm.js";
  * @property {string | null} [refusal]
  * @property {string[]} warnings
  * @property {string[] | null} [setAside]
+ * @property {Device[] | null} [devices]
+ */
+
+/**
+ * @typedef {Pick<Node, "lanes" | "lanesBusy" | "iterationsPerSecond" | "iterationsPerSecondNow">} Load
+ * @typedef {Load & { number: number, name: string, problem: string | null }} Device
  */
 
 const maxCards = 6;
@@ -68,8 +74,20 @@ const stateOf = node => {
   return isUnknown ? "no quorum" : "";
 };
 
-/** @param {Node} node */
-const lanesOf = node => node.lanes > 0 ? `${node.lanesBusy} of ${plural(node.lanes, "lane")} busy` : "does not compute";
+/** @param {Load} load */
+const lanesOf = load => load.lanes > 0 ? `${load.lanesBusy} of ${plural(load.lanes, "lane")} busy` : "does not compute";
+
+/** @param {Load} load */
+const ratesOf = load => `${compact(load.iterationsPerSecondNow)}/s now, ${compact(load.iterationsPerSecond)}/s at full load`;
+
+/** The load of a node's hash threads and of each GPU, and their total rate. @param {Node} node */
+const loadOf = node => {
+  const devices = node.devices ?? [], threads = node.lanes > 0 || devices.length === 0 ? [lanesOf(node)] : [];
+  return {
+    lanes: [...threads, ...devices.map(device => `GPU ${device.number}: ${lanesOf(device)}`)],
+    rate: devices.reduce((sum, device) => sum + device.iterationsPerSecondNow, node.iterationsPerSecondNow),
+  };
+};
 
 /** @param {Node} node */
 const lagOf = node => node.entriesBehind ? `${plural(node.entriesBehind, "log entry", "log entries")} behind` : "";
@@ -115,19 +133,19 @@ const makeNode = ({ address }) => {
   const lanes = el("div", { className: "lanes", ariaHidden: "true" }), detail = el("p", { className: "soft" });
   return bind(el("li", {}, el("div", {}, el("i", { className: "dot" }), name, tag, rate), lanes, detail), (
     /** @type {Node} */ node) => {
-    const isKnown = node.alive && !isUnknown, state = stateOf(node);
+    const isKnown = node.alive && !isUnknown, state = stateOf(node), load = loadOf(node);
     const item = /** @type {HTMLElement} */ (lanes.parentElement);
     item.className = toneOf(node);
     setText(name, nameOf(node));
     // In a large cluster, only the leader is tagged.
     setText(tag, node.role === "voter" || (node.role === "worker" && nodes.length > maxCards) ? "" : node.role);
-    setText(rate, isKnown ? `${compact(node.iterationsPerSecondNow)}/s` : state);
+    setText(rate, isKnown ? `${compact(load.rate)}/s` : state);
     // With more lanes than bars, each bar represents several.
     const bars = Math.min(node.lanes, nodes.length > maxCards || isNarrow.matches ? 8 : 32);
     const busy = isKnown ? bars * node.lanesBusy / node.lanes : 0;
     reconcile(lanes, [...Array(bars).keys()], String, () => el("i"));
     [...lanes.children].forEach((bar, index) => bar.classList.toggle("busy", index < busy));
-    setText(detail, [...isKnown ? [state, lanesOf(node), lagOf(node)] : [], node.zone].filter(Boolean).join(" · "));
+    setText(detail, [...isKnown ? [state, ...load.lanes, lagOf(node)] : [], node.zone].filter(Boolean).join(" · "));
   });
 };
 
@@ -206,11 +224,11 @@ const showDetails = () => {
     { label: "Role", text: node.role },
     { label: "Log", text: isKnown && lagOf(node) },
     { label: "Data set aside", text: node.setAside?.join(", ") ?? false },
-    { label: "Load", text: isKnown && `${lanesOf(node)}, ${plural(node.jobsHeld, "job")} assigned` },
-    {
-      label: "Iterations",
-      text: isKnown && `${compact(node.iterationsPerSecondNow)}/s now, ${compact(node.iterationsPerSecond)}/s at full load`,
-    },
+    { label: "Load", text: isKnown && `${loadOf(node).lanes.join(", ")}, ${plural(node.jobsHeld, "job")} assigned` },
+    { label: "Iterations", text: isKnown && ratesOf(node) },
+    ...(node.devices ?? []).map(device => ({
+      label: `GPU ${device.number}`, text: isKnown && [device.name, ratesOf(device)].filter(Boolean).join(", "),
+    })),
     { label: "Kernel", text: node.hashThreads > 0 && `${node.isa} on ${plural(node.hashThreads, "thread")}` },
     { label: "Zone", text: node.zone },
     { label: "Version", text: node.version },

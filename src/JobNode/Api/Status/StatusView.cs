@@ -107,8 +107,8 @@ internal sealed class StatusView(
             stateDigest,
             queue,
             nodes,
-            IterationsPerSecond: Math.Max(0, totals.FullRate - lost.Sum(member => member.FullRate)),
-            IterationsPerSecondNow: Math.Max(0, totals.Rate - lost.Sum(member => member.Rate)),
+            IterationsPerSecond: Math.Max(0, totals.FullRate + totals.DeviceFullRate - lost.Sum(FullRateOf)),
+            IterationsPerSecondNow: Math.Max(0, totals.Rate + totals.DeviceRate - lost.Sum(RateOf)),
             IterationsRemaining: iterations,
             etaSeconds,
             NodesWanted: ScaleTarget.Of(cluster, settings.Current.DrainTarget).Nodes,
@@ -329,7 +329,21 @@ internal sealed class StatusView(
         CannotVote: FindReasonNotToVote(member, voting, queueBytes),
         SetAside: member.SetAside.Count > 0 ? [.. member.SetAside] : null,
         OnLoopback: member.IsOnLoopback(),
-        AddressProblem: NullIfEmpty(member.AddressProblem));
+        AddressProblem: NullIfEmpty(member.AddressProblem),
+        Devices: member.Devices.Count > 0 ? [.. member.Devices.Select(View)] : null);
+
+    private static DeviceStatus View(Device device) => new(
+        (int)device.Number,
+        device.Name,
+        (int)device.Lanes,
+        (int)device.LanesBusy,
+        device.FullRate,
+        device.Rate,
+        NullIfEmpty(device.Problem));
+
+    private static double FullRateOf(Member member) => member.FullRate + member.Devices.Sum(device => device.FullRate);
+
+    private static double RateOf(Member member) => member.Rate + member.Devices.Sum(device => device.Rate);
 
     private static string? FindReasonNotToVote(Member member, Member[] voting, long queueBytes)
     {

@@ -3,6 +3,7 @@ using JobNode.Hashing;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Scheduler;
+using JobNode.Scheduler.Runners;
 using JobNode.Security;
 using JobNode.Settings;
 
@@ -25,9 +26,12 @@ internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsB
     /// lane. So they run in rounds of one job per lane, and the last round may leave lanes idle.</summary>
     public static WorkEstimate Of(Report report, HashFunction function, ulong jobs, ulong iterations, RecheckRule recheck)
     {
-        var cluster = new ClusterThroughput(
-            [.. report.Members.Where(node => node is { IsUnreachable: false, Draining: false, Threads: > 0, Quarantine: "" })],
-            function);
+        Member[] working = [.. report.Members.Where(node => node is { IsUnreachable: false, Draining: false, Quarantine: "" })];
+        Member[] threads = Array.FindAll(working, node => node.Threads > 0);
+        IEnumerable<Member> devices = threads.Length > 0 && recheck.Covers(iterations, function)
+            ? []
+            : working.SelectMany(node => node.Devices).Select(device => device.DescribeRunner(new Member()));
+        var cluster = new ClusterThroughput([.. threads, .. devices], function);
         double? seconds = null;
         if (cluster.FullRate > 0)
         {

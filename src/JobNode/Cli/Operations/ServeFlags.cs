@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using JobNode.Cli.Output;
 using JobNode.Client.Settings;
+using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs.Sharing;
 using JobNode.Platform;
@@ -48,7 +49,11 @@ internal sealed class ServeFlags(Verb verb)
         "--replace-after", "Replace a voter with a worker once it has been down or stored nothing this long (default 2m)."));
 
     private readonly Option<int?> _threads = verb.Define(
-        Flags.Number("--threads", "Hash threads (default: one per core; 0: compute nothing).", 0, 4096));
+        Flags.Number("--threads", "Hash threads (default: one per core; 0: compute nothing, or only on --gpu).", 0, 4096));
+
+    private readonly Option<GpuChoice?> _gpu = verb.Define(Flags.Gpus(
+        "Compute on all GPUs too (auto), or on the OpenCL devices that 'jobnode bench hash' lists with these numbers "
+        + "(default off)."));
 
     private readonly Option<string?> _isa = verb.Define(
         Flags.Choice("--isa", "Force a hash kernel (default: the fastest).", KernelCatalog.Names));
@@ -142,7 +147,7 @@ internal sealed class ServeFlags(Verb verb)
     [
         ("Start a first cluster", [_dataDir, _listen, _clusterListen, _peers, _advertise, _insecure]),
         ("Grow a cluster", [_bootstrapExpect, _zone, _computeOnly, _replaceAfter, _drainTarget]),
-        ("Compute jobs", [_threads, _isa, _verify, _recheck]),
+        ("Compute jobs", [_threads, _gpu, _isa, _verify, _recheck]),
         ("Use your own certificates and tokens, instead of 'jobnode init'",
             [_clusterCa, _clusterCert, _clusterKey, _joinTokenFile, _apiCert, _apiKey, _apiHttp, _apiTokenFile]),
         ("Set limits", [_maxJobs, _maxJobsPerClient, _maxIterations, _maxBody, _maxConnections, _maxMemory, _minFreeDisk]),
@@ -230,6 +235,7 @@ internal sealed class ServeFlags(Verb verb)
             ComputeOnly = parsed.GetValue(_computeOnly) || defaults.ComputeOnly,
             ReplaceAfter = parsed.GetValue(_replaceAfter) ?? defaults.ReplaceAfter,
             Threads = parsed.GetValue(_threads),
+            Gpus = parsed.GetValue(_gpu) ?? defaults.Gpus,
             Isa = parsed.GetValue(_isa),
             VerifyShare = parsed.GetValue(_verify) ?? defaults.VerifyShare,
             RecheckFrom = parsed.GetValue(_recheck) ?? defaults.RecheckFrom,

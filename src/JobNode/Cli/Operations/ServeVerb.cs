@@ -1,5 +1,6 @@
 using JobNode.Cli.Enrollment;
 using JobNode.Cli.Output;
+using JobNode.Hashing.Gpus;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Operations;
@@ -63,8 +64,8 @@ internal static class ServeVerb
                 + "the traffic between nodes.",
             { ComputeOnly: true, IsEnrolled: false, Peers.Count: 0 } =>
                 "--compute-only is for a node that joins a cluster: list its voters in --peers.",
-            { ComputeOnly: true, Threads: 0 } =>
-                "--compute-only with --threads 0 leaves this node nothing to do: drop one of them.",
+            { ComputeOnly: true, Threads: 0 } when options.Gpus == GpuChoice.Off =>
+                "--compute-only with --threads 0 leaves this node nothing to do: drop one of them, or add --gpu.",
             { Zone.Length: > MaxZoneLength } =>
                 $"--zone is longer than {MaxZoneLength} characters: use a shorter name.",
             _ when options.ReplaceAfter < NodeOptions.MinReplaceAfter =>

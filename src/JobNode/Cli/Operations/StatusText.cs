@@ -319,9 +319,30 @@ internal static class StatusText
                 IfKnown(HumanFormat.Compact(node.IterationsPerSecond)),
                 node.Version,
                 node.Zone);
+            foreach (DeviceStatus device in node.Alive ? node.Devices ?? [] : [])
+            {
+                AddDevice(table, device, StyleOf(node));
+            }
         }
 
         return table;
+    }
+
+    private static void AddDevice(ResponsiveTable table, DeviceStatus device, Style style)
+    {
+        string withoutProblem = device.Lanes > 0 ? "ready" : "opening";
+        table.AddRow(
+            style,
+            $"  GPU {device.Number}",
+            "",
+            device.Problem is null ? withoutProblem : "failed",
+            device.Name,
+            $"{device.LanesBusy}/{device.Lanes}",
+            "",
+            HumanFormat.Compact(device.IterationsPerSecondNow),
+            HumanFormat.Compact(device.IterationsPerSecond),
+            "",
+            "");
     }
 
     private static ResponsiveTable ClientTable(IEnumerable<ClientView> clients, bool isSummary)

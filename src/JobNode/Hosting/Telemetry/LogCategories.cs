@@ -12,6 +12,7 @@ using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
 using JobNode.Raft.Replication;
 using JobNode.Runner;
+using JobNode.Runner.Devices;
 using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
@@ -42,6 +43,7 @@ internal static class LogCategories
         [typeof(EventHistory)] = "JobNode.Cluster.Logbook",
         [typeof(EventLog)] = "JobNode.Api.EventLog",
         [typeof(FrozenStates)] = "JobNode.Cluster.Snapshots",
+        [typeof(DeviceService)] = "JobNode.Work.Gpus",
         [typeof(HashPool)] = "JobNode.Work.HashPool",
         [typeof(SelfQuarantine)] = "JobNode.Work.SelfQuarantine",
         [typeof(JoinToken)] = "JobNode.Hosting.JoinToken",

@@ -15,6 +15,7 @@ using JobNode.Raft.Applying;
 using JobNode.Raft.DotNext;
 using JobNode.Raft.Proposing;
 using JobNode.Runner;
+using JobNode.Runner.Devices;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Settings;
@@ -57,9 +58,11 @@ internal sealed class NodeMetrics : IDisposable
 
         Gauge("lanes_busy", "Number of lanes currently computing a chain on this node", () => pool.LanesBusy);
         Gauge("lanes", "Number of chains this node can compute concurrently", () => kernel.Baseline.Lanes * pool.Threads);
+        var devices = node.GetRequiredService<DeviceService>();
+        AddDevices(devices);
         _meter.CreateObservableCounter(
             "jobnode.iterations",
-            () => (long)pool.Work.Iterations + cheapChains.Iterations,
+            () => (long)pool.Work.Iterations + cheapChains.Iterations + devices.Slots.Sum(slot => (long)slot.Iterations),
             description: "Total number of iterations computed by this node");
         AddConditions(node.GetRequiredService<NodeConditions>(), disk, node.GetRequiredService<NodeLifetime>());
         Gauge("disk_low", "Whether the disk is too full to accept new jobs (1 or 0)", () => disk.IsTooFull ? 1 : 0);
@@ -304,6 +307,25 @@ internal sealed class NodeMetrics : IDisposable
         _meter.CreateObservableGauge("process.open_fds", ResourceLimits.CountOpenFiles);
         _meter.CreateObservableGauge("process.resident_memory_bytes", () => Environment.WorkingSet);
         _meter.CreateObservableCounter("process.cpu_seconds", () => Environment.CpuUsage.TotalTime.TotalSeconds);
+    }
+
+    private void AddDevices(DeviceService devices)
+    {
+        Gauges(
+            "gpu_lanes",
+            "Number of chains each GPU can compute concurrently; 0 while it has a problem",
+            () => Measure(slot => slot.Describe().Lanes));
+        Gauges(
+            "gpu_lanes_busy",
+            "Number of lanes currently computing on each GPU",
+            () => Measure(slot => slot.Describe().LanesBusy));
+        _meter.CreateObservableCounter(
+            "jobnode.gpu_iterations",
+            () => Measure(slot => (long)slot.Iterations),
+            description: "Total number of iterations computed by each GPU");
+
+        IEnumerable<Measurement<long>> Measure(Func<DeviceSlot, long> read) =>
+            devices.Slots.Select(slot => new Measurement<long>(read(slot), Tag("gpu", $"{slot.Number}")));
     }
 
     private void Gauge<T>(string name, string description, Func<T> read)
