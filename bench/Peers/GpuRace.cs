@@ -24,7 +24,8 @@ internal static partial class GpuRace
         JsonNode[] devices = await MeasureKernelsAsync(run.Binary);
         if (devices.Length == 0)
         {
-            return "Skipped: this machine has no GPU. `JOBNODE_GPU=0` measures another OpenCL device.";
+            return "This machine has no GPU, so no kernel and no command is measured. `JOBNODE_GPU=0` would choose another "
+                + $"OpenCL device.\n\n{await GpuBacklog.RunAsync(run, choice: null)}";
         }
 
         bool hasHashcat = (await Subprocess.TryAsync("sh", ["-c", "command -v hashcat"])).Code == 0;
@@ -35,7 +36,7 @@ internal static partial class GpuRace
             The lock is as long as takes {lockSeconds} s at that rate, and `verify --check` reads {files:N0} files of
             {iterations:N0} iterations, which have {Contents} different contents. Both times include the command's start.
             """;
-        return await run.MeasureAsync(method, [run.Binaries.Keys.First()], async (_, directory, emit) =>
+        string commands = await run.MeasureAsync(method, [run.Binaries.Keys.First()], async (_, directory, emit) =>
         {
             JsonNode[] measured = await MeasureKernelsAsync(run.Binary);
             foreach ((string hash, int mode) in Modes)
@@ -58,6 +59,7 @@ internal static partial class GpuRace
             seconds = await TimeAsync(run.Binary, directory, "verify", "--check", "sums", $"--iterations={iterations}");
             emit("verify --check, to the kernel", (double)files * iterations / seconds / rate);
         });
+        return $"{commands}\n{await GpuBacklog.RunAsync(run, string.Join(',', devices.Select(device => device["number"])))}";
     }
 
     private static async Task<JsonNode[]> MeasureKernelsAsync(string binary)
