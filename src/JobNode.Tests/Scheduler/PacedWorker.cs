@@ -33,6 +33,9 @@ internal sealed class PacedWorker(string id, TimedJobs jobs)
 
     public bool AvoidsRechecks { get; set; }
 
+    /// <summary>What the worker claims. It still takes jobs at any time.</summary>
+    public double TurnSeconds { get; set; }
+
     /// <summary>The leader's view of the worker; null until the leader has had its hello.</summary>
     public RunnerState? State { get; set; }
 
@@ -137,6 +140,7 @@ internal sealed class PacedWorker(string id, TimedJobs jobs)
     {
         Member member = jobs.Describe();
         member.Id = id;
+        member.TurnSeconds = TurnSeconds;
         member.AvoidsRechecks = AvoidsRechecks;
         return member;
     }

@@ -139,6 +139,42 @@ public sealed class SlowLaneTests
     }
 
     [Fact]
+    public void A_runner_that_works_in_turns_gets_no_lone_short_job_even_if_its_lanes_are_not_slow()
+    {
+        _cluster.Join(1, FastLanes);
+        _cluster.Join(1, lanesPerCore: 1000, speed: 0.5);
+        Wide.TurnSeconds = 0.2;
+        _cluster.Enqueue(FastLanes, Endless);
+        _cluster.Run(1);
+        PacedJob[] tiny = _cluster.Enqueue(20, 0.001);
+        _cluster.Run(1);
+        Assert.Equal((0, 0), (tiny.Count(job => job.Result is null), Wide.Jobs.Finished));
+    }
+
+    [Fact]
+    public void Spot_checks_neither_wait_for_a_runner_that_works_in_turns_nor_flood_its_witness()
+    {
+        var cluster = new PacedCluster(verifyShare: 1);
+        cluster.Join(1, FastLanes);
+        cluster.Join(1, lanesPerCore: 500, speed: Slow);
+        cluster.Workers[1].TurnSeconds = 0.2;
+        cluster.Run(0.5);
+        PacedJob alone = cluster.Enqueue(1, 0.3)[0];
+        cluster.Run(0.6);
+        Assert.NotNull(alone.Result);
+
+        PacedJob[] backlog = cluster.Enqueue(600, 0.1);
+        int mostChecks = 0;
+        while (cluster.Now < 60 && backlog.Any(job => job.Result is null))
+        {
+            cluster.Run(0.1);
+            mostChecks = Math.Max(mostChecks, cluster.Workers[0].State!.SpotChecks.Count);
+        }
+
+        Assert.Equal((FastLanes / 2, 0), (mostChecks, backlog.Count(job => job.Result is null)));
+    }
+
+    [Fact]
     public void The_leaders_memory_bounds_the_running_jobs_and_serves_the_fast_lanes_first()
     {
         var cluster = new PacedCluster(jobAllowance: 1000);

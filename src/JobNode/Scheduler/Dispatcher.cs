@@ -114,6 +114,11 @@ internal sealed class Dispatcher(Func<double> verifyFraction, Random random)
             CompareRunners();
         }
 
+        while (SpotChecks.TakeDeferred() is { } job)
+        {
+            AcceptOrCheck(job);
+        }
+
         Fill();
         if (rebalance)
         {

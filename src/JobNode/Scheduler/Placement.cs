@@ -87,7 +87,7 @@ internal sealed class Placement(IReadOnlyCollection<RunnerState> runners, HashFu
         public void Add(RunnerState runner)
         {
             RunnerLanes lanes = runner.LanesOf(function);
-            if (_isValid && lanes.Kind.IsSlow == isSlow && lanes.HasRoom(isShort))
+            if (_isValid && (isShort ? lanes.TakesOnlyOverflow : lanes.Kind.IsSlow) == isSlow && lanes.HasRoom(isShort))
             {
                 (lanes.Kind.TakesRechecked ? _forAll : _forPlain).Enqueue((lanes, runner.Version), CostOf(lanes));
             }

@@ -29,7 +29,7 @@ internal sealed class SaturationMeter
     /// <summary>Counts work that a runner has reported.</summary>
     public void OnWork(RunnerLanes lanes, double iterations)
     {
-        if (lanes.Speed.FullRate > 0 && !lanes.Runner.IsSlow)
+        if (lanes.Speed.FullRate > 0 && IsMeasured(lanes.Runner))
         {
             _worked += iterations / lanes.Speed.FullRate * lanes.Runner.Member.Lanes;
         }
@@ -40,8 +40,7 @@ internal sealed class SaturationMeter
     /// <param name="jobs">The jobs, after a scheduling pass.</param>
     public void Sample(TimeSpan elapsed, IEnumerable<RunnerState> runners, LoadedJobs jobs)
     {
-        // Slow lanes are left idle on purpose if short jobs had better wait.
-        RunnerState[] working = [.. runners.Where(runner => runner is { AcceptsJobs: true, IsSlow: false })];
+        RunnerState[] working = [.. runners.Where(runner => runner.AcceptsJobs && IsMeasured(runner))];
         HashFunction[] waiting = [.. HashFunction.All.Where(jobs.HasWaiting)];
         double lanes = working.Sum(runner => CountUsableLanes(runner, waiting));
 
@@ -65,6 +64,9 @@ internal sealed class SaturationMeter
             BeginWindow();
         }
     }
+
+    /// <summary>Slow lanes are left idle on purpose if short jobs had better wait.</summary>
+    private static bool IsMeasured(RunnerState runner) => !runner.LanesOf(HashFunction.Baseline).TakesOnlyOverflow;
 
     /// <summary>
     /// The lanes on which a waiting job could run. A thread computes one function at a time, so a single chain of another

@@ -79,7 +79,7 @@ internal sealed class ShortJobOverflow
 
     private static IEnumerable<RunnerLanes> LanesOf(IEnumerable<RunnerState> runners, HashFunction function, bool isSlow) =>
         runners.Where(runner => runner.AcceptsJobs).Select(runner => runner.LanesOf(function))
-            .Where(lanes => lanes.Kind.IsSlow == isSlow);
+            .Where(lanes => lanes.TakesOnlyOverflow == isSlow);
 
     private static double FastRateOf(IEnumerable<RunnerState> runners, HashFunction function) =>
         LanesOf(runners, function, isSlow: false).Sum(lanes => lanes.Speed.FullRate);

@@ -12,6 +12,9 @@ internal sealed class SpotChecks(Func<double> fraction, Random random, IReadOnly
 {
     /// <summary>The piece of each checked job, and the number of pieces that it was drawn from.</summary>
     private readonly Dictionary<DispatchedJob, (ComputedPiece Piece, int Pieces)> _samples = [];
+
+    /// <summary>The pieces that wait until a witness has room, the oldest first.</summary>
+    private readonly Queue<ComputedPiece> _deferred = new();
     private readonly ulong _salt = (ulong)random.NextInt64();
 
     /// <summary>The number of jobs that have a piece to check.</summary>
@@ -39,22 +42,37 @@ internal sealed class SpotChecks(Func<double> fraction, Random random, IReadOnly
         _samples[job] = (piece, pieces + 1);
     }
 
-    /// <summary>Gives the piece of a finished job to the least busy runner of another node, with fast lanes if any has.</summary>
+    /// <summary>Gives the piece of a finished job to a runner of another node, now or by <see cref="TakeDeferred"/>.</summary>
     /// <returns>False if the job is not checked, or no other runner can compute it.</returns>
     public bool TryStart(DispatchedJob job)
     {
-        if (_samples.GetValueOrDefault(job).Piece is not { } piece)
+        if (_samples.GetValueOrDefault(job).Piece is not { } piece || FindWitness(piece) is not { } witness)
         {
             return false;
         }
 
-        RunnerState? witness = runners
-            .Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
-            .Where(runner => runner.LanesOf(job.Function).Speed.Lanes > 0)
-            .MinBy(runner =>
-                (runner.IsStraggler, runner.LanesOf(job.Function).Kind.IsSlow, runner.JobCount + runner.SpotChecks.Count));
-        witness?.AssignSpotCheck(piece);
-        return witness is not null;
+        if (MustWait(piece, witness))
+        {
+            _deferred.Enqueue(piece);
+        }
+        else
+        {
+            witness.AssignSpotCheck(piece);
+        }
+
+        return true;
+    }
+
+    /// <summary>Returns a job whose check need wait no longer, or null. The caller must try to start it again.</summary>
+    public DispatchedJob? TakeDeferred()
+    {
+        while (_deferred.TryPeek(out ComputedPiece? piece) && !IsCurrent(piece))
+        {
+            _deferred.Dequeue();
+        }
+
+        bool isDue = _deferred.TryPeek(out ComputedPiece? next) && !(FindWitness(next) is { } witness && MustWait(next, witness));
+        return isDue ? _deferred.Dequeue().Job : null;
     }
 
     /// <summary>False once the piece's job has been canceled or restarted.</summary>
@@ -72,6 +90,26 @@ internal sealed class SpotChecks(Func<double> fraction, Random random, IReadOnly
 
     /// <returns>Whether the job was to be checked.</returns>
     public bool Forget(DispatchedJob job) => _samples.Remove(job);
+
+    /// <summary>A runner that works in turns finishes thousands of jobs at once, and their checks would hold up a core's jobs.
+    /// </summary>
+    private static bool MustWait(ComputedPiece piece, RunnerState witness) => piece.By.WorksInTurns
+        && !witness.WorksInTurns
+        && 2 * witness.SpotChecks.Count >= witness.LanesOf(piece.Job.Function).Speed.Lanes;
+
+    /// <summary>
+    /// Prefers lanes of the same kind, and then the least busy runner. One that works in turns checks only its like, since other
+    /// results would wait far longer than without it.
+    /// </summary>
+    private RunnerState? FindWitness(ComputedPiece piece)
+    {
+        bool IsSlow(RunnerState runner) => runner.LanesOf(piece.Job.Function).Kind.IsSlow;
+        return runners
+            .Where(runner => runner.CanWork && runner.Member.Id != piece.By.Member.Id)
+            .Where(runner => runner.LanesOf(piece.Job.Function).Speed.Lanes > 0)
+            .Where(runner => piece.By.WorksInTurns || !runner.WorksInTurns)
+            .MinBy(runner => (runner.IsStraggler, IsSlow(runner) != IsSlow(piece.By), runner.JobCount + runner.SpotChecks.Count));
+    }
 
     /// <summary>Fibonacci hashing makes the same choice for every piece of a job, without state for the unchecked ones.</summary>
     private bool IsChecked(JobId id)

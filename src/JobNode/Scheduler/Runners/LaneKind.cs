@@ -24,10 +24,13 @@ internal readonly record struct LaneKind(bool IsSlow, bool TakesRechecked)
     public static void Classify(IReadOnlyCollection<RunnerState> runners, HashFunction function, Action<DispatchedJob> revoke)
     {
         double fastest = 0;
+        double fastestPrompt = 0;
         bool canRecheck = false;
         foreach (RunnerState runner in runners.Where(runner => runner.AcceptsJobs && runner.LanesOf(function).Speed.Lanes > 0))
         {
-            fastest = Math.Max(fastest, runner.LanesOf(function).Speed.LaneRate);
+            double rate = runner.LanesOf(function).Speed.LaneRate;
+            fastest = Math.Max(fastest, rate);
+            fastestPrompt = Math.Max(fastestPrompt, runner.WorksInTurns ? 0 : rate);
             canRecheck |= !runner.Member.AvoidsRechecks;
         }
 
@@ -37,6 +40,7 @@ internal readonly record struct LaneKind(bool IsSlow, bool TakesRechecked)
             var kind = new LaneKind(
                 IsSlow: lanes.Speed.Lanes > 0 && fastest > factor * lanes.Speed.LaneRate,
                 TakesRechecked: !lanes.Runner.Member.AvoidsRechecks || !canRecheck);
+            lanes.TakesOnlyOverflow = kind.IsSlow || (lanes.Runner.WorksInTurns && fastest <= RecoveredFactor * fastestPrompt);
             if (kind != lanes.Kind)
             {
                 lanes.ChangeKind(kind);

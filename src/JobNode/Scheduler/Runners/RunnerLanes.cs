@@ -20,6 +20,9 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
 
     public LaneKind Kind { get; private set; } = LaneKind.Fast;
 
+    /// <summary>Whether the lanes are slow or start jobs late, and so get only <see cref="ShortJobOverflow"/>.</summary>
+    public bool TakesOnlyOverflow { get; set; }
+
     public Lookahead Lookahead => field ??= new Lookahead(this);
 
     public IReadOnlyCollection<DispatchedJob> ShortJobs => _shortJobs;
@@ -139,6 +142,6 @@ internal sealed class RunnerLanes(RunnerState runner, HashFunction function)
         double fill = _shortIterations / (Speed.ShortPrefetch + (freeLanes * Speed.LaneRate * waitSeconds));
 
         // Jobs that start in the same turn end in the same turn, so every lane needs its successor at once.
-        return runner.Member.TurnSeconds > 0 ? Math.Min(fill, _shortJobs.Count / Math.Max(1, 2.0 * freeLanes)) : fill;
+        return runner.WorksInTurns ? Math.Min(fill, _shortJobs.Count / Math.Max(1, 2.0 * freeLanes)) : fill;
     }
 }

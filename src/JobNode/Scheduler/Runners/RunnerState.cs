@@ -40,6 +40,9 @@ internal sealed class RunnerState
     /// <summary>What the leader's memory leaves for this runner's lanes (<see cref="JobAllowances"/>).</summary>
     public long Allowance { get; set; } = long.MaxValue;
 
+    /// <summary>See <see cref="Member.TurnSeconds"/>.</summary>
+    public bool WorksInTurns => Member.TurnSeconds > 0;
+
     /// <summary>Whether its lanes are slow for <see cref="HashFunction.Baseline"/>.</summary>
     public bool IsSlow => LanesOf(HashFunction.Baseline).Kind.IsSlow;
 
