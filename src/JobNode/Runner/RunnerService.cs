@@ -123,6 +123,7 @@ internal sealed partial class RunnerService(
         var welcomesDevices = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         if (leader.IsSelf)
         {
+            devices.IsLeaderTooOld = false;
             welcomesDevices.SetResult();
         }
 
@@ -167,7 +168,11 @@ internal sealed partial class RunnerService(
             reports.OnReport(leader.Address, report);
             _lostLeader = null;
             _failure = null;
-            if (report.Members.Any(member => member is { IsLeader: true, Protocol: >= LogProtocol.Devices }))
+
+            // A new leader's first reports may have only a placeholder for it, without a protocol.
+            uint protocol = report.Members.FirstOrDefault(member => member.IsLeader)?.Protocol ?? 0;
+            devices.IsLeaderTooOld = protocol is > 0 and < LogProtocol.Devices;
+            if (protocol >= LogProtocol.Devices)
             {
                 welcomesDevices.TrySetResult();
             }
@@ -201,7 +206,7 @@ internal sealed partial class RunnerService(
             };
         }
 
-        me.Devices.Add(devices.Slots.Select(slot => slot.Describe()));
+        me.Devices.Add(devices.Describe());
         me.Rate = _rates.Throughput;
         me.IsStarved = pool.IsProbing;
         return me;

@@ -21,6 +21,9 @@ spec:
 {{- if not (and .Values.serviceMonitor.enabled $autoscaling.prometheusUrl) }}
 {{- fail "Autoscaling reads Prometheus: set serviceMonitor.enabled and workers.autoscaling.prometheusUrl." }}
 {{- end }}
+{{- if .Values.workers.gpu }}
+{{- fail "The autoscaler counts only the workers that are needed beside GPUs, and would remove these: unset workers.gpu or disable it." }}
+{{- end }}
 {{- $job := include "jobnode.prometheusJob" . }}
 ---
 apiVersion: keda.sh/v1alpha1

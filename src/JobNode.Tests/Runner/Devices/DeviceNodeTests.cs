@@ -64,6 +64,10 @@ public sealed class DeviceNodeTests
         Assert.Matches(@"jobnode_gpu_lanes\{.*gpu=""0"".*\} 128", await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics")));
         CliRun status = await CliRun.OfAsync($"status --verbose --node {cluster.OptionsOf(0).Listen}");
         Assert.Matches(@"GPU 0 +ready +Fake +0/128 ", status.Output);
+
+        cluster.Get<DeviceService>(0).IsLeaderTooOld = true;
+        await cluster.UntilFindingAsync("the leader is older than 0.36");
+        await cluster.SkipUntilAsync(async () => !(await cluster.StatusAsync(0)).HasComputingNode(), cluster.Describe);
     }
 
     [Fact]

@@ -37,6 +37,14 @@ public sealed class DeviceQueueTests
     }
 
     [Fact]
+    public void A_lone_long_chain_takes_few_turns_from_a_function_that_fills_the_lanes()
+    {
+        Add(8, Long);
+        Add(1, Long, HashKind.Sha256);
+        Assert.InRange(Enumerable.Range(0, 90).Count(_ => Next().Count == 1), 9, 11);
+    }
+
+    [Fact]
     public void A_dropped_chain_is_reported_once_with_its_progress_and_a_rechecked_one_takes_two_lanes()
     {
         ChainState[] jobs = Add(5, Long, isRechecked: true);

@@ -134,7 +134,11 @@ internal sealed class ClusterLock
                 + "older version has begun it. Use a cluster of your own, and remove it afterwards"
             : "the jobs are secret, but whoever controls a node, its disk or the connection to it can open the lock";
         _parsed.WriteNotice($"{risk}: see {Manual.Link("docs/locks.md#on-a-cluster")}.");
-        double seconds = (1 - progress) * _state.TotalJobs * _state.Iterations / status.IterationsPerSecond;
+        // A lock may have too few chains to fill the lanes of GPUs.
+        DeviceStatus[] devices = [.. status.Nodes.Where(node => node.Alive).SelectMany(node => node.Devices ?? [])];
+        double idleShare = Math.Max(0, 1 - ((double)_state.Count / Math.Max(1, devices.Sum(device => device.Lanes))));
+        double rate = status.IterationsPerSecond - (idleShare * devices.Sum(device => device.IterationsPerSecond));
+        double seconds = (1 - progress) * _state.TotalJobs * _state.Iterations / rate;
         string time = double.IsFinite(seconds)
             ? $"That takes {HumanFormat.Estimate(seconds)} at the cluster's full rate."
             : "No node is computing now.";

@@ -335,7 +335,7 @@ internal static class StatusText
             style,
             $"  GPU {device.Number}",
             "",
-            device.Problem is null ? withoutProblem : "failed",
+            device.Problem is null ? withoutProblem : "unused",
             device.Name,
             $"{device.LanesBusy}/{device.Lanes}",
             "",

@@ -12,6 +12,9 @@ namespace JobNode.Runner.Devices;
 /// <param name="lanesOf">Returns the device's lanes for a function.</param>
 internal sealed class DeviceQueue(Func<HashFunction, int> lanesOf) : HeldJobs(lanesOf)
 {
+    /// <summary>The least part of its share that a function with a few long chains gets.</summary>
+    private const double MinWeight = 0.1;
+
     private readonly Waiting[] _waiting =
         [.. HashFunction.All.Select(function => new Waiting(function) { Share = FunctionShares.Equal[function.Index] })];
 
@@ -44,7 +47,7 @@ internal sealed class DeviceQueue(Func<HashFunction, int> lanesOf) : HeldJobs(la
         {
             if (turn.Count > 0)
             {
-                Charge(_waiting[turn[0].Function.Index], seconds);
+                Charge(_waiting[turn[0].Function.Index], seconds / WeightOf(turn));
                 turn.ForEach(Settle);
                 turn.Clear();
                 Flush();
@@ -107,6 +110,11 @@ internal sealed class DeviceQueue(Func<HashFunction, int> lanesOf) : HeldJobs(la
 
         return used;
     }
+
+    /// <summary>A few long chains must not take half of the turns from thousands. The leader has timed the short ones.</summary>
+    private double WeightOf(List<Chain> turn) => turn.Exists(chain => chain.IsShort)
+        ? 1
+        : Math.Max(MinWeight, (double)turn.Sum(LanesOf) / _lanes[turn[0].Function.Index]);
 
     /// <summary>A function without jobs saves up no time.</summary>
     private void Charge(Waiting own, double seconds)

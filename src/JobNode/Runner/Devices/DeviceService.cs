@@ -2,6 +2,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Gpus;
 using JobNode.Hashing.Kernels;
 using JobNode.Platform;
+using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;
 
@@ -28,8 +29,14 @@ internal sealed partial class DeviceService(
 
     public IReadOnlyList<DeviceSlot> Slots => Found.IsCompletedSuccessfully ? Found.Result : [];
 
+    /// <summary>Whether the last report came from a leader that knows no devices.</summary>
+    public bool IsLeaderTooOld { get; set; }
+
     public void DeclareFaults(NodeConditions conditions) => conditions.AddWarnings(
-        WarningKind.Gpu, () => Slots.Select(slot => slot.Problem).Prepend(_searchProblem).OfType<string>());
+        WarningKind.Gpu, () => Slots.Select(ProblemOf).Prepend(_searchProblem).OfType<string>().Distinct(StringComparer.Ordinal));
+
+    public IEnumerable<Device> Describe() =>
+        Slots.Select(slot => new Device(slot.Describe()) { Problem = ProblemOf(slot) ?? "" });
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -44,8 +51,19 @@ internal sealed partial class DeviceService(
 
     private static TimeSpan Lengthen(TimeSpan delay) => 2 * delay < MaxRetryDelay ? 2 * delay : MaxRetryDelay;
 
-    private static string DescribeAbsence(GpuFailure? listing) =>
-        listing is null ? OpenClLoader.FindMissingStep() : $"The GPUs cannot be listed: {listing.Reason}.";
+    private static string DescribeAbsence(GpuPool pool)
+    {
+        if (pool.ListingFailure is { } failure)
+        {
+            return $"The GPUs cannot be listed: {failure.Reason}.";
+        }
+
+        string others = pool.Devices.Count == 0 ? "" : $"This machine has {string.Join(", ", pool.Devices)}. ";
+        return others + OpenClLoader.FindMissingStep();
+    }
+
+    private string? ProblemOf(DeviceSlot slot) =>
+        slot.Problem ?? (IsLeaderTooOld ? "Its GPUs get no jobs, because the leader is older than 0.36: upgrade it." : null);
 
     /// <returns>The numbers of all GPUs, once there is one.</returns>
     private async Task<int[]> SearchAsync(CancellationToken token)
@@ -61,7 +79,7 @@ internal sealed partial class DeviceService(
                     return numbers;
                 }
 
-                _searchProblem = $"--gpu auto finds no GPU. {DescribeAbsence(pool.ListingFailure)}";
+                _searchProblem = $"--gpu auto finds no GPU. {DescribeAbsence(pool)}";
             }
 
             await Task.Delay(delay, time, token);
@@ -92,7 +110,7 @@ internal sealed partial class DeviceService(
         // If a GPU's driver is gone, the next device has its number.
         if (info is null || !options.Gpus.Includes(info))
         {
-            return $"OpenCL device {slot.Number} of --gpu is missing. {DescribeAbsence(pool.ListingFailure)}";
+            return $"OpenCL device {slot.Number} of --gpu is missing. {DescribeAbsence(pool)}";
         }
 
         slot.Info = info;

@@ -26,7 +26,7 @@ internal sealed class DeviceSlot(int number)
 
     public Device Describe()
     {
-        var device = new Device { Number = (uint)number, Name = Info?.Name ?? "", Problem = Problem ?? "" };
+        var device = new Device { Number = (uint)number, Name = Info?.Name ?? "" };
         Runner?.AddTo(device);
         return device;
     }
