@@ -19,7 +19,8 @@ earlier=${FROM_BINARY:-}
 if [ -n "$earlier" ]; then
     [[ -f $earlier && -x $earlier ]] || fail "FROM_BINARY is '$earlier', which is not an executable file."
 elif [ -z "$from" ]; then
-    fail "specify a commit of version 0.34 or later to upgrade from, for example: make upgrade FROM=111a65a6"
+    read -r oldest oldest_commit <scripts/oldest-release
+    fail "specify a commit of version $oldest or later to upgrade from, for example: make upgrade FROM=$oldest_commit"
 elif ! git rev-parse --quiet --verify --end-of-options "$from^{commit}" >/dev/null 2>&1; then
     fail "this clone has no commit '$from'. If it is shallow, run 'git fetch --unshallow', or set FROM_BINARY."
 fi

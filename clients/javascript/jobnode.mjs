@@ -1831,8 +1831,11 @@ const MAX_POLL_MS = 300000;
 /** If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats. */
 const OLD_NODE_REPEATS = 20;
 
-/** The versions that this client does not support: those before 0.30. */
-const OUTDATED = /^0\.[12]?\d\./;
+/** The oldest version of a node that this client supports. */
+const OLDEST = "0.35";
+
+/** @param {string} version It is empty if a node has not reported it yet. */
+const isTooOld = version => Boolean(version) && version.localeCompare(OLDEST, "en", { numeric: true }) < 0;
 
 /**
  * @typedef {Content & { key?: string | Promise<string>, type?: string, size?: number, wait?: number, limit?: Deadline,
@@ -2082,11 +2085,12 @@ class Connection {
   async #discover(limit) {
     // Membership changes, and a new cluster may not know all of its nodes yet.
     this.#discoverAt = performance.now() + (this.#nodes.knowsOthers ? 60000 : 1000);
-    const old = (await this.status(limit)).nodes.find(node => node.alive && OUTDATED.test(node.version));
+    const old = (await this.status(limit)).nodes.find(node => node.alive && isTooOld(node.version));
     this.#isSupported = !old;
     if (!old) return;
     throw new Refused(501, "node-outdated", `${old.apiAddress ?? old.address} runs jobnode ${old.version}, and this library `
-      + "needs 0.30 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34.");
+      + `needs ${OLDEST} or later. Stop all nodes and start them with this library's version, `
+      + `or upgrade the cluster to ${OLDEST}.`);
   }
 
   /**
@@ -4155,7 +4159,7 @@ class Cluster {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
     const pages = [], scope = scopeOf(options);
     for await (const page of this.#pages("/results", { batch: required("name", name), ...query }, scope)) pages.push(page);
-    const jobs = pages.flatMap(page => page.jobs), { expired, senders, suspect, complete, changed } = pages.at(-1);
+    const jobs = pages.flatMap(page => page.jobs), { expired, senders, suspect, complete } = pages.at(-1);
     const results = jobs.filter(job => job.result)
       .map(({ id, name, result, iterations, hash }) => ({ id, name, result, iterations, hash }));
     warnOfNames(results);
@@ -4167,8 +4171,7 @@ class Cluster {
         + "To include all, for example because your address has changed, pass allClients: true.");
     }
     const missing = jobs.filter(job => !job.result);
-    // Leaders up to 0.34 add a placeholder sender to a list that has changed.
-    const gaps = changed ? [] : senders.map(describeSender);
+    const gaps = senders.map(describeSender);
     for (const state of ["unfinished", "cancelled"]) {
       const names = missing.filter(job => (job.state === "cancelled") === (state === "cancelled")).map(job => job.name ?? job.id);
       if (names.length > 0) gaps.push(`${count(names.length, `${state} job`)}: ${enumerate(names)}.`);
@@ -4300,9 +4303,6 @@ class Cluster {
   /** @param {string} path @param {Record<string, unknown>} query @param {boolean} [allClients] */
   async #sendChange(path, query, allClients) {
     const ownJobs = !(allClients || query.client || query.id);
-    // Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must be
-    // able to lift a batch's pause for all clients.
-    if (ownJobs && path !== "/jobs/resume") query = { ...query, client: await this.clientName() };
     return this.#connection.call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs });
   }
 

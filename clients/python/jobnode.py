@@ -2114,8 +2114,13 @@ _DEFAULT_RETRY_SECONDS = 60
 # If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats.
 _OLD_NODE_REPEATS = 20
 
-# The versions that this client does not support: those before 0.30.
-_OUTDATED = re.compile(r"0\.[12]?\d\.")
+# The oldest version of a node that this client supports.
+_OLDEST = "0.35"
+
+
+def _release_of(version: str) -> tuple[int, ...]:
+    """Returns the major and the minor version, or () if a node has not reported its version yet."""
+    return tuple(map(int, re.findall(r"\d+", version)[:2]))
 
 
 class _Connection:
@@ -2338,17 +2343,16 @@ class _Connection:
         # Membership changes, and a new cluster may not know all of its nodes yet.
         self._discover_at = time.monotonic() + (60 if self._nodes.knows_others else 1)
         for node in self.status(limit)["nodes"]:
-            if node.get("alive") and _OUTDATED.match(node["version"]):
+            if node.get("alive") and () < _release_of(node["version"]) < _release_of(_OLDEST):
                 self._is_supported = False
                 raise Refused(501, "node-outdated", (
-                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.30 or "
-                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34."))
+                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs {_OLDEST} "
+                    f"or later. Stop all nodes and start them with this library's version, or upgrade the cluster to {_OLDEST}."))
         self._is_supported = True
 
     def _is_mostly_upgraded(self, limit: _Deadline) -> bool:
         """Whether at least half of the nodes are newer than the oldest, so that a load balancer will soon pick one of them."""
-        found = [re.match(r"(\d+)\.(\d+)", node.get("version") or "") for node in self.status(limit)["nodes"]]
-        versions = [(int(version[1]), int(version[2])) for version in found if version]
+        versions = [version for node in self.status(limit)["nodes"] if (version := _release_of(node.get("version") or ""))]
         return bool(versions) and 2 * versions.count(min(versions)) <= len(versions)
 
     def _report_failure(self, node: str, error: Exception) -> None:
@@ -3715,8 +3719,7 @@ class Cluster:
             _warn(f"this list has only your part of batch {name}, which has jobs of {_enumerate(list(whole.owners))}. "
                   "To include all, for example because your address has changed, pass all_clients=True.")
         missing = [job for job in jobs if not job["result"]]
-        # Leaders up to 0.34 add a placeholder sender to a list that has changed.
-        gaps = [] if pages[-1].get("changed") else [_describe_sender(sender) for sender in _to_senders(pages[-1])]
+        gaps = [_describe_sender(sender) for sender in _to_senders(pages[-1])]
         for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
             if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
                 gaps.append(f"{_count(len(names), state + ' job')}: {_enumerate(names)}.")
@@ -3832,10 +3835,6 @@ class Cluster:
     def _send_change(self, action: str, query: dict[str, str], all_clients: bool) -> Change:
         is_default = not (all_clients or "client" in query or "id" in query)
         query = {**query, "allClients": "true" if all_clients else "false"}
-        # Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must
-        # be able to lift a batch's pause for all clients.
-        if is_default and action != "resume":
-            query["client"] = self.client_name()
         found = self._connection.call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=is_default)
         return Change(found["jobs"], found["detail"], found.get("dryRunId"))
 

@@ -3,12 +3,11 @@
 # scripts/rehearsals/hosts.sh makes those. Requires root.
 # Usage: scripts/rehearsals/ec2.sh [SCENARIO...] [-- COMMAND...]
 # Runs the named scenarios (default: all, as listed below), or runs COMMAND in a sandbox that can reach only the mock.
-# Environment: FROM_BINARY (a prebuilt binary of 0.34, which the scenario 'upgrade' would otherwise build).
+# Environment: FROM_BINARY (a prebuilt binary of scripts/oldest-release, which the scenario 'upgrade' would otherwise build).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-# Release 0.34.0, the oldest whose stacks can be updated.
-readonly OLDEST_RELEASE=111a65a6
+read -r _ OLDEST_RELEASE <scripts/oldest-release
 
 tools=$PWD/artifacts/tools/aws
 if [ "${1:-}" != inside ]; then

@@ -4,7 +4,7 @@ namespace JobNode.Chaos;
 
 /// <summary>
 /// The rounds of <c>make upgrade</c>: a rolling upgrade in which, at every mixed-version stage, a node of each version takes a
-/// turn as leader. It is rolled back before and after the last voter, and by a backup. The earlier binary must be 0.34 or
+/// turn as leader. It is rolled back before and after the last voter, and by a backup. The earlier binary must be 0.35 or
 /// later.
 /// </summary>
 internal static class Upgrade

@@ -522,7 +522,7 @@ export class Cluster {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
     const pages = [], scope = scopeOf(options);
     for await (const page of this.#pages("/results", { batch: required("name", name), ...query }, scope)) pages.push(page);
-    const jobs = pages.flatMap(page => page.jobs), { expired, senders, suspect, complete, changed } = pages.at(-1);
+    const jobs = pages.flatMap(page => page.jobs), { expired, senders, suspect, complete } = pages.at(-1);
     const results = jobs.filter(job => job.result)
       .map(({ id, name, result, iterations, hash }) => ({ id, name, result, iterations, hash }));
     warnOfNames(results);
@@ -534,8 +534,7 @@ export class Cluster {
         + "To include all, for example because your address has changed, pass allClients: true.");
     }
     const missing = jobs.filter(job => !job.result);
-    // Leaders up to 0.34 add a placeholder sender to a list that has changed.
-    const gaps = changed ? [] : senders.map(describeSender);
+    const gaps = senders.map(describeSender);
     for (const state of ["unfinished", "cancelled"]) {
       const names = missing.filter(job => (job.state === "cancelled") === (state === "cancelled")).map(job => job.name ?? job.id);
       if (names.length > 0) gaps.push(`${count(names.length, `${state} job`)}: ${enumerate(names)}.`);
@@ -667,9 +666,6 @@ export class Cluster {
   /** @param {string} path @param {Record<string, unknown>} query @param {boolean} [allClients] */
   async #sendChange(path, query, allClients) {
     const ownJobs = !(allClients || query.client || query.id);
-    // Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must be
-    // able to lift a batch's pause for all clients.
-    if (ownJobs && path !== "/jobs/resume") query = { ...query, client: await this.clientName() };
     return this.#connection.call("POST", path, { ...query, allClients: allClients ?? false }, { key: newKey(), ownJobs });
   }
 

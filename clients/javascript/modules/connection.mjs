@@ -28,8 +28,11 @@ const MAX_POLL_MS = 300000;
 /** If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats. */
 const OLD_NODE_REPEATS = 20;
 
-/** The versions that this client does not support: those before 0.30. */
-const OUTDATED = /^0\.[12]?\d\./;
+/** The oldest version of a node that this client supports. */
+const OLDEST = "0.35";
+
+/** @param {string} version It is empty if a node has not reported it yet. */
+const isTooOld = version => Boolean(version) && version.localeCompare(OLDEST, "en", { numeric: true }) < 0;
 
 /**
  * @typedef {Content & { key?: string | Promise<string>, type?: string, size?: number, wait?: number, limit?: Deadline,
@@ -279,11 +282,12 @@ export class Connection {
   async #discover(limit) {
     // Membership changes, and a new cluster may not know all of its nodes yet.
     this.#discoverAt = performance.now() + (this.#nodes.knowsOthers ? 60000 : 1000);
-    const old = (await this.status(limit)).nodes.find(node => node.alive && OUTDATED.test(node.version));
+    const old = (await this.status(limit)).nodes.find(node => node.alive && isTooOld(node.version));
     this.#isSupported = !old;
     if (!old) return;
     throw new Refused(501, "node-outdated", `${old.apiAddress ?? old.address} runs jobnode ${old.version}, and this library `
-      + "needs 0.30 or later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34.");
+      + `needs ${OLDEST} or later. Stop all nodes and start them with this library's version, `
+      + `or upgrade the cluster to ${OLDEST}.`);
   }
 
   /**

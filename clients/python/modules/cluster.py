@@ -438,8 +438,7 @@ class Cluster:
             _warn(f"this list has only your part of batch {name}, which has jobs of {_enumerate(list(whole.owners))}. "
                   "To include all, for example because your address has changed, pass all_clients=True.")
         missing = [job for job in jobs if not job["result"]]
-        # Leaders up to 0.34 add a placeholder sender to a list that has changed.
-        gaps = [] if pages[-1].get("changed") else [_describe_sender(sender) for sender in _to_senders(pages[-1])]
+        gaps = [_describe_sender(sender) for sender in _to_senders(pages[-1])]
         for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
             if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
                 gaps.append(f"{_count(len(names), state + ' job')}: {_enumerate(names)}.")
@@ -555,10 +554,6 @@ class Cluster:
     def _send_change(self, action: str, query: dict[str, str], all_clients: bool) -> Change:
         is_default = not (all_clients or "client" in query or "id" in query)
         query = {**query, "allClients": "true" if all_clients else "false"}
-        # Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must
-        # be able to lift a batch's pause for all clients.
-        if is_default and action != "resume":
-            query["client"] = self.client_name()
         found = self._connection.call("POST", f"/jobs/{action}", query, io.BytesIO(), str(uuid.uuid4()), own_jobs=is_default)
         return Change(found["jobs"], found["detail"], found.get("dryRunId"))
 

@@ -35,8 +35,13 @@ _DEFAULT_RETRY_SECONDS = 60
 # If half of the nodes behind a load balancer are old, one request in two million meets no other within this many repeats.
 _OLD_NODE_REPEATS = 20
 
-# The versions that this client does not support: those before 0.30.
-_OUTDATED = re.compile(r"0\.[12]?\d\.")
+# The oldest version of a node that this client supports.
+_OLDEST = "0.35"
+
+
+def _release_of(version: str) -> tuple[int, ...]:
+    """Returns the major and the minor version, or () if a node has not reported its version yet."""
+    return tuple(map(int, re.findall(r"\d+", version)[:2]))
 
 
 class _Connection:
@@ -259,17 +264,16 @@ class _Connection:
         # Membership changes, and a new cluster may not know all of its nodes yet.
         self._discover_at = time.monotonic() + (60 if self._nodes.knows_others else 1)
         for node in self.status(limit)["nodes"]:
-            if node.get("alive") and _OUTDATED.match(node["version"]):
+            if node.get("alive") and () < _release_of(node["version"]) < _release_of(_OLDEST):
                 self._is_supported = False
                 raise Refused(501, "node-outdated", (
-                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs 0.30 or "
-                    "later. Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34."))
+                    f"{node['apiAddress'] or node['address']} runs jobnode {node['version']}, and this library needs {_OLDEST} "
+                    f"or later. Stop all nodes and start them with this library's version, or upgrade the cluster to {_OLDEST}."))
         self._is_supported = True
 
     def _is_mostly_upgraded(self, limit: _Deadline) -> bool:
         """Whether at least half of the nodes are newer than the oldest, so that a load balancer will soon pick one of them."""
-        found = [re.match(r"(\d+)\.(\d+)", node.get("version") or "") for node in self.status(limit)["nodes"]]
-        versions = [(int(version[1]), int(version[2])) for version in found if version]
+        versions = [version for node in self.status(limit)["nodes"] if (version := _release_of(node.get("version") or ""))]
         return bool(versions) and 2 * versions.count(min(versions)) <= len(versions)
 
     def _report_failure(self, node: str, error: Exception) -> None:

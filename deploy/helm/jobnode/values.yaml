@@ -1,6 +1,6 @@
 image:
   repository: jobnode
-  # Defaults to the chart's appVersion. An image before 0.34 is not supported.
+  # Defaults to the chart's appVersion. An image before 0.35 is not supported.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []

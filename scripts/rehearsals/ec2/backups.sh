@@ -127,7 +127,7 @@ play_quorum() {
     step "a repeat restored all results, and kept the survivor's old data; the hooks are completed, and the worker is back"
 }
 
-# A stack with the template, scripts and binary of 0.34 survives a failed update and a restore, and is then updated.
+# A stack with the template, scripts and binary of the oldest release survives a failed update and a restore, and is then updated.
 play_upgrade() {
     local results before old=$work/old
     mkdir -p "$old/artifacts"

@@ -1,8 +1,7 @@
 # Sourced by kubernetes.sh. Tests what an operator does after the install, with the commands in docs/kubernetes.md.
 # shellcheck shell=bash disable=SC2154
 
-# Release 0.34.0, the oldest whose chart can be upgraded.
-old_chart_commit=111a65a6
+read -r oldest old_chart_commit <scripts/oldest-release
 
 # follow HEADING: runs the code blocks of that section of the manual. Only a real kubelet can serve 'kubectl logs'.
 follow() {
@@ -34,17 +33,17 @@ restart() { quietly kubectl delete pod "$1" && until_true has_nodes 3 1; }
 test_old_release() {
     local secret_before address
     mkdir "$work/old"
-    git archive $old_chart_commit "$chart" | tar -xC "$work/old" ||
+    git archive "$old_chart_commit" "$chart" | tar -xC "$work/old" ||
         fail "this clone has no commit $old_chart_commit. If it is shallow, run 'git fetch --unshallow'."
     quietly kubectl create secret generic old-jobnode --from-literal tls.crt=old
     refused 'chart of 0.34 first' helm install old "$chart"
     # The stand-in runs the same image for every tag.
-    quietly helm install queue "$work/old/$chart" --wait --set 'voters.dnsTtlSeconds=0,image.tag=0.33.1' \
+    quietly helm install queue "$work/old/$chart" --wait --set 'voters.dnsTtlSeconds=0,image.tag=0.34.0' \
         --set 'extraEnv[0].name=JOBNODE_MAX_MEMORY,extraEnv[0].value=100M'
     connect "$name-tls"
     add_results 3 3
-    refused 'cluster to 0.34 first' helm upgrade queue "$chart" --reset-then-reuse-values --set image.tag=
-    step "the Secret of the 0.14 chart and the voters of 0.33 are refused"
+    refused "cluster to $oldest first" helm upgrade queue "$chart" --reset-then-reuse-values --set image.tag=
+    step "the Secret of the 0.14 chart and the voters of 0.34 are refused"
 
     quietly helm upgrade queue "$work/old/$chart" --reset-then-reuse-values --wait --set image.tag=
     until_true has_nodes 3 1
@@ -55,7 +54,7 @@ test_old_release() {
     until_true has_nodes 3 1
     [ "$(secret_version "$name")" = "$secret_before" ] || fail "the upgrade changed the Secret"
     quietly has_results 3
-    step "a release of the 0.34 chart was upgraded and got a second CA, and kept its jobs, its Secret and its clients' CA file"
+    step "a release of the $oldest chart was upgraded, got a second CA, and kept its jobs, its Secret and its clients' CA file"
 
     connect "$name-tls"
     follow "Renewing the certificate"

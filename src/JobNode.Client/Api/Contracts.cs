@@ -137,7 +137,7 @@ internal sealed record RunView(
 /// <param name="Complete">On a batch's last page: whether the pages have listed each of its results once, and nothing is missing,
 /// suspect or yet to come. Otherwise null.</param>
 /// <param name="Changed">True on the last page if the list is incomplete only because it changed between two pages. Otherwise
-/// left out. Leaders up to 0.34 then add a placeholder to the senders.</param>
+/// left out.</param>
 /// <param name="Mixed">True on the last page if a client has several runs in the list. Otherwise left out.</param>
 /// <param name="LastRun">Present if the list has more of a client's jobs than that client's last finished run sent.</param>
 /// <param name="Collected">Present if results have expired that the list does not need, because their client has collected them
@@ -352,7 +352,7 @@ internal sealed record QueueStatus(
 /// <param name="CannotVote">Why this worker cannot become a voter although it is meant to, or null.</param>
 /// <param name="SetAside">The folders with earlier data in its data directory, or null if there are none.</param>
 /// <param name="Name">What messages call it: its API address, or its cluster address if the other is unknown or could mean
-/// another node. Nodes before 0.29 omit this.</param>
+/// another node.</param>
 /// <param name="OnLoopback">True if other nodes cannot reach it, because its cluster port is on loopback.</param>
 /// <param name="AddressProblem">The warning that says why the leader cannot call it, or null.</param>
 /// <param name="Devices">The devices of its --gpu, or null if it has none. The lanes and rates above leave them out.</param>

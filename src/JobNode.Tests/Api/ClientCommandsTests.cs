@@ -26,15 +26,15 @@ public sealed class ClientCommandsTests
             .BuildServiceProvider();
         var http = new DefaultHttpContext { RequestServices = services };
         var old = new Command { Release = "nobody" };
-        var newer = new Command { ExpireShort = new ExpireShort { Expire = new Expire { Max = 1 } } };
+        var newer = new Command { ExpireSparingChains = new ExpireShort { Expire = new Expire { Max = 1 } } };
 
         // Until the protocol is known, only the commands that depend on it wait.
         Assert.Single(await SendAsync(old));
         Task<IReadOnlyList<Outcome>> waiting = SendAsync(old, newer);
-        voters.SetProtocol(LogProtocol.LongResults);
+        voters.SetProtocol(LogProtocol.CancelledChains);
         Assert.Equal(2, (await waiting).Count);
 
-        voters.SetProtocol(LogProtocol.LongResults - 1);
+        voters.SetProtocol(LogProtocol.CancelledChains - 1);
         ProblemException refusal = await Assert.ThrowsAsync<ProblemException>(() => SendAsync(old, newer, old));
         Assert.Equal(StatusCodes.Status501NotImplemented, refusal.Problem.Status);
 

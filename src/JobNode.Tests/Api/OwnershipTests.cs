@@ -78,7 +78,6 @@ public sealed class OwnershipTests
             await (await shared.SendAsync(caller, $"GET {route}")).EnsureSuccessStatusCode().Content.ReadAsStringAsync();
     }
 
-    /// <summary>A node of 0.34 names no client in its events, and lists no rules in its reports.</summary>
     [Fact]
     public void The_scope_own_hides_the_requests_and_pauses_whose_client_is_unknown()
     {

@@ -2,10 +2,10 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary>The CLI works with clusters from 0.30 on.</summary>
+/// <summary>The CLI works with clusters from the floor on.</summary>
 public sealed class OldClusterTests : IDisposable
 {
-    private const string Advice = "Stop all nodes and start them with this version, or upgrade the cluster to 0.34 first.";
+    private const string Advice = "Stop all nodes and start them with this version, or upgrade the cluster to 0.35 first.";
 
     private readonly TempPath _file = TempPath.CreateFile();
 
@@ -22,17 +22,17 @@ public sealed class OldClusterTests : IDisposable
     public async Task A_command_that_meets_an_older_node_sends_nothing_and_says_how_to_upgrade(string command)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "{}");
-        node.Status = TestStatus.StatusOf(TestStatus.Node("a", "leader"), TestStatus.Node("b") with { Version = "0.29.0" });
+        node.Status = TestStatus.StatusOf(TestStatus.Node("a", "leader"), TestStatus.Node("b") with { Version = "0.34.0" });
         CliRun run = await node.RunAsync(command.Replace("FILE", _file, StringComparison.Ordinal));
         Assert.Equal((1, ""), (run.Code, run.Output));
-        Assert.Equal($"jobnode: b is too old: it runs jobnode 0.29.0, which is older than 0.30. {Advice}\n", run.Errors);
+        Assert.Equal($"jobnode: b is too old: it runs jobnode 0.34.0, which is older than 0.35. {Advice}\n", run.Errors);
         Assert.Empty(node.Calls);
     }
 
     [Theory]
     [InlineData("0.8.2", "path-unknown", 404, Advice)]
-    [InlineData("0.29.0", "parameter-invalid", 400, Advice)]
-    [InlineData("0.30.0", "parameter-invalid", 400, "does not support this: upgrade it.")]
+    [InlineData("0.34.0", "parameter-invalid", 400, Advice)]
+    [InlineData("0.35.0", "parameter-invalid", 400, "does not support this: upgrade it.")]
     public async Task An_unknown_request_is_explained_by_the_version(string version, string problem, int status, string error)
     {
         await using FakeNode node = await FakeNode.StartAsync(
@@ -58,7 +58,7 @@ public sealed class OldClusterTests : IDisposable
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => FakeNode.Accepted);
         node.Status = TestStatus.StatusOf(
-            TestStatus.Node("a", "leader"), TestStatus.Unreachable("b") with { Version = "0.29.0" });
+            TestStatus.Node("a", "leader"), TestStatus.Unreachable("b") with { Version = "0.34.0" });
         Assert.Equal($"{FakeNode.NewId}\n", (await node.RunAsync($"enqueue {_file} -i 3")).Output);
     }
 

@@ -163,16 +163,6 @@ public sealed class ClientSelectionTests
         Assert.Equal("0 True\njobs-of-others\n0 1 1\n", output);
     }
 
-    [Theory]
-    [InlineData(Python, """cluster.cancel_jobs(state="pending")""")]
-    [InlineData(JavaScript, """await cluster.cancelJobs({ state: "pending" });""")]
-    public async Task A_change_names_its_caller_so_that_an_older_leader_does_not_widen_it(string program, string code)
-    {
-        await using FakeNode node = await FakeNode.StartAsync(_ => """{"jobs":0,"detail":""}""");
-        await RunAsync(program, node.Address, code);
-        Assert.Contains("client=ana", Assert.Single(node.Changes));
-    }
-
     [Fact]
     public async Task Each_javascript_method_names_an_unknown_option_and_sends_nothing()
     {
@@ -222,23 +212,23 @@ public sealed class ClientSelectionTests
         for (const { reason } of await Promise.allSettled(calls)) console.log(reason.kind, reason.message);
         console.log((await cluster.status()).nodes[0].version);
         """)]
-    public async Task A_cluster_older_than_0_30_gets_no_request_and_its_user_the_advice_to_upgrade(string program, string code)
+    public async Task A_cluster_below_the_floor_gets_no_request_and_its_user_the_advice_to_upgrade(string program, string code)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "{}");
-        node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { ApiAddress = node.Address, Version = "0.29.0" }] };
-        string advice = $"node-outdated {node.Address} runs jobnode 0.29.0, and this library needs 0.30 or later. "
-            + "Stop all nodes and start them with this library's version, or upgrade the cluster to 0.34.\n";
-        Assert.Equal($"{advice}{advice}{advice}0.29.0\n", await RunAsync(program, node.Address, code));
+        node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { ApiAddress = node.Address, Version = "0.34.0" }] };
+        string advice = $"node-outdated {node.Address} runs jobnode 0.34.0, and this library needs 0.35 or later. "
+            + "Stop all nodes and start them with this library's version, or upgrade the cluster to 0.35.\n";
+        Assert.Equal($"{advice}{advice}{advice}0.34.0\n", await RunAsync(program, node.Address, code));
         Assert.Empty(node.Calls);
     }
 
     [Theory]
     [InlineData(Python, """print(cluster.enqueue("x", 1))""")]
     [InlineData(JavaScript, """console.log(await cluster.enqueue("x", 1));""")]
-    public async Task Version_0_30_is_supported_and_an_older_node_that_is_down_does_not_matter(string program, string code)
+    public async Task The_floor_is_supported_and_an_older_node_that_is_down_does_not_matter(string program, string code)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => """{"id":"1"}""");
-        MemberStatus member = node.Status.Nodes[0] with { Version = "0.30.0" };
+        MemberStatus member = node.Status.Nodes[0] with { Version = "0.35.0" };
         node.Status = node.Status with { Nodes = [member, member with { Version = "0.9.0", Alive = false }] };
         Assert.Equal("1\n", await RunAsync(program, node.Address, code));
     }

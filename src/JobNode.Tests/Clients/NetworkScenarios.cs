@@ -223,13 +223,11 @@ public abstract class NetworkScenarios(OneNode node) : HandlerScenarios(node)
         Assert.All(discovered.Requests, request => Assert.Equal(request.IsLivez, request.Authorization.Length == 0));
     }
 
-    [Theory]
-    [InlineData("0.35.0")]
-    [InlineData("0.34.2")]
-    public async Task A_discovered_node_that_is_listed_as_too_old_to_name_its_cluster_is_used(string version)
+    [Fact]
+    public async Task A_discovered_node_that_is_listed_as_too_old_to_name_its_cluster_is_used()
     {
         ScriptedProxy discovered = await StartPeerAsync();
-        Given.Members = [.. Given.Members.Select(member => member with { Version = version })];
+        Given.Members = [.. Given.Members.Select(member => member with { Version = "0.35.0" })];
         discovered.Script = _ => Faults.UnnamedCluster;
         Follower follower = await FollowAsync(consumes: false);
 

@@ -185,7 +185,7 @@ public abstract class SendingScenarios(OneNode node) : IClassFixture<OneNode>, I
     private protected Member[] MostlyUpgraded() =>
     [
         new("00000000000000a1", Given.Address), new("00000000000000a2", Given.Address), new("00000000000000a3", Given.Address),
-        new("00000000000000a4", Given.Address, "0.30.0"),
+        new("00000000000000a4", Given.Address, "0.35.0"),
     ];
 
     private protected Task<ClientOutcome> RunAsync(ClientOperation operation, string? nodes = null) =>

@@ -147,8 +147,8 @@ public sealed class Ec2Tests : IDisposable
             """);
         File.WriteAllText(Calls, "");
         File.WriteAllText(Path.Combine(_directory, "api-tokens"), "the-token-of-the-admin admin\n* enqueue,pull\n");
-        CreatePackage("x64", "0.34.0");
-        CreatePackage("arm64", "0.34.0", elfMachine: 183);
+        CreatePackage("x64", "0.35.0");
+        CreatePackage("arm64", "0.35.0", elfMachine: 183);
         CreatePackage("next", "1.0.0");
     }
 
@@ -484,9 +484,9 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [Theory]
-    [InlineData("0.33.1", "PACKAGE=~/next")]
-    [InlineData("0.33.1", "PACKAGE=deployed")]
-    [InlineData("0.33.1", "PACKAGE=~/old")]
+    [InlineData("0.34.0", "PACKAGE=~/next")]
+    [InlineData("0.34.0", "PACKAGE=deployed")]
+    [InlineData("0.34.0", "PACKAGE=~/old")]
     [InlineData("0.29.0", "PACKAGE=~/next CHECKS=no")]
     [InlineData("0.4.0", "PACKAGE=deployed CHECKS=no BACKUP=no")]
     [InlineData(null, "PACKAGE=~/next")]
@@ -495,7 +495,7 @@ public sealed class Ec2Tests : IDisposable
         CreatePackage("old", version);
 
         await AssertRefusedAsync(
-            $"PACKAGE=~/old; export {Deployed}; DEPLOYED_PACKAGE=old {settings}", "Upgrade the cluster to 0.34 first");
+            $"PACKAGE=~/old; export {Deployed}; DEPLOYED_PACKAGE=old {settings}", "Upgrade the cluster to 0.35 first");
     }
 
     [Theory]
@@ -503,17 +503,17 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("KeyPrefix=", "PACKAGE=deployed CHECKS=no")]
     [InlineData("BackupBeforeUpdate=", "PACKAGE=~/next CHECKS=no")]
     public Task A_stack_of_an_older_template_is_refused_whatever_its_package(string missing, string settings) =>
-        AssertRefusedAsync($"export {Deployed}; STACK_HAS+=' {missing}'; {settings}", "Upgrade the cluster to 0.34 first");
+        AssertRefusedAsync($"export {Deployed}; STACK_HAS+=' {missing}'; {settings}", "Upgrade the cluster to 0.35 first");
 
     [Theory]
-    [InlineData("0.33.1", "")]
-    [InlineData("0.33.1", $"{Deployed} CHECKS=no")]
+    [InlineData("0.34.0", "")]
+    [InlineData("0.34.0", $"{Deployed} CHECKS=no")]
     [InlineData(null, Deployed)]
     public async Task A_package_before_0_34_is_refused(string? version, string account)
     {
         CreatePackage("old", version);
 
-        await AssertRefusedAsync($"{account} PACKAGE=~/old", "is not a package of jobnode 0.34 or later");
+        await AssertRefusedAsync($"{account} PACKAGE=~/old", "is not a package of jobnode 0.35 or later");
     }
 
     [Fact]
@@ -532,7 +532,7 @@ public sealed class Ec2Tests : IDisposable
         AssertRefusedAsync($"{Deployed} DENIED='s3 cp' PACKAGE=~/next CHECKS=no", "so the cluster's version is unknown");
 
     [Theory]
-    [InlineData("0.34.0")]
+    [InlineData("0.35.0")]
     [InlineData("0.40.1")]
     [InlineData("0.100.0")]
     [InlineData("10.3.0")]

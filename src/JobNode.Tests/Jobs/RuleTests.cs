@@ -55,7 +55,7 @@ public sealed partial class RuleTests
     public void Nodes_get_only_commands_that_they_understand() =>
         Assert.Equal(
             (17U, 18U, 18U, 19U),
-            (LogProtocol.Oldest, LogProtocol.SecretJobs, LogProtocol.LongResults, LogProtocol.CancelledChains));
+            (LogProtocol.BaseFormat, LogProtocol.SecretJobs, LogProtocol.LongResults, LogProtocol.CancelledChains));
 
     /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)

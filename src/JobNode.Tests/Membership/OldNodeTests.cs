@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using Grpc.Core;
+using JobNode.Client.Protocol;
 using JobNode.Hashing.Kernels;
 using JobNode.Hosting;
 using JobNode.Membership.Reports;
@@ -16,18 +17,17 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace JobNode.Tests.Membership;
 
-/// <summary>A node that meets one before 0.30 explains how to upgrade.</summary>
+/// <summary>A node that meets one below the floor explains how to upgrade.</summary>
 public sealed class OldNodeTests
 {
-    private const string Advice = "older than 0.30. Stop all nodes and start them with this version, or upgrade the cluster "
-        + "to 0.34 first.";
+    private const string Advice = $"older than {Upgrades.Oldest}. {Upgrades.Advice}";
 
     [Theory]
-    [InlineData("0.29.0", 16, true)]
+    [InlineData("0.34.0", 17, true)]
     [InlineData("0.2.0", 0, true)]
-    [InlineData("0.30.0", 17, false)]
+    [InlineData("0.35.0", 18, false)]
     [InlineData("", 0, false)] // A placeholder for a voter that has not connected yet.
-    public void Versions_before_0_30_are_incompatible(string version, uint protocol, bool isIncompatible) => Assert.Equal(
+    public void Versions_below_the_floor_are_refused(string version, uint protocol, bool isIncompatible) => Assert.Equal(
         isIncompatible, LogProtocol.FindIncompatibility(new Member { Version = version, Protocol = protocol }) is not null);
 
     [Fact]
@@ -58,30 +58,23 @@ public sealed class OldNodeTests
         Assert.Contains(Advice, await cluster.WaitForExitAsync(0));
     }
 
+    /// <summary>Each peer is the protocol that it speaks, and the oldest that it accepts. The first one leads.</summary>
     [Theory]
-    [InlineData(0U, true)]
-    [InlineData(16U, true)]
-    [InlineData(17U, false)]
-    public async Task A_node_looks_for_old_peers_before_it_opens_its_log(uint protocol, bool isOld)
+    [InlineData("0/0", true)]
+    [InlineData("17/0", true)]
+    [InlineData("18/0", false)]
+    [InlineData("18/0 17/0", true)]
+    [InlineData("19/18 17/0", false)]
+    public async Task A_node_looks_for_old_peers_before_it_opens_its_log(string protocols, bool isOld)
     {
-        await using WebApplication peer = await LocalServer.StartAsync(
-            app =>
-            {
-                app.MapPost("/jobnode.Nodes/Greet", async http =>
-                {
-                    var greeting = new GreetReply { Address = "old:5001", Leader = "old:5001", Protocol = protocol };
-                    byte[] reply = greeting.ToByteArray();
-                    http.Response.ContentType = "application/grpc";
-                    await http.Response.Body.WriteAsync((byte[])[0, 0, 0, 0, (byte)reply.Length, .. reply]);
-                    http.Response.AppendTrailer("grpc-status", "0");
-                });
-            },
-            listen: port => port.Protocols = HttpProtocols.Http2);
+        string[] peers = protocols.Split(' ');
+        await using WebApplication leader = await StartPeerAsync(peers[0], "leader:5001");
+        await using WebApplication other = await StartPeerAsync(peers.ElementAtOrDefault(1) ?? "18/0", "other:5001");
         using var data = TempPath.CreateDirectory();
         var options = new NodeOptions
         {
             DataDirectory = data.FullName,
-            Peers = [new("127.0.0.1", new Uri(peer.Urls.Single()).Port)],
+            Peers = [new("127.0.0.1", new Uri(leader.Urls.Single()).Port), new("127.0.0.1", new Uri(other.Urls.Single()).Port)],
         };
         var kernel = KernelCatalog.Create("scalar");
         using (var directory = new DataDirectory(data.FullName))
@@ -91,11 +84,28 @@ public sealed class OldNodeTests
 
             Exception? error = await Record.ExceptionAsync(new OldPeers(node.Services).RequireNoneAsync);
 
-            Assert.Equal(
-                isOld ? $"This node cannot run beside {options.Peers[0]}: it runs a jobnode {Advice}" : null, error?.Message);
+            string advice = $"This node cannot run beside {options.Peers[peers.Length - 1]}: it runs a jobnode {Advice}";
+            Assert.Equal(isOld ? advice : null, error?.Message);
             Assert.False(directory.HasLog);
         }
     }
 
-    private static Member OldNode() => new() { Id = "old", Address = "10.0.0.9:5001", Version = "0.29.0", Protocol = 16 };
+    private static Task<WebApplication> StartPeerAsync(string protocols, string address) => LocalServer.StartAsync(
+        app => app.MapPost("/jobnode.Nodes/Greet", async http =>
+        {
+            uint[] numbers = Array.ConvertAll(protocols.Split('/'), uint.Parse);
+            byte[] reply = new GreetReply
+            {
+                Address = address,
+                Leader = "leader:5001",
+                Protocol = numbers[0],
+                OldestProtocol = numbers[1],
+            }.ToByteArray();
+            http.Response.ContentType = "application/grpc";
+            await http.Response.Body.WriteAsync((byte[])[0, 0, 0, 0, (byte)reply.Length, .. reply]);
+            http.Response.AppendTrailer("grpc-status", "0");
+        }),
+        listen: port => port.Protocols = HttpProtocols.Http2);
+
+    private static Member OldNode() => new() { Id = "old", Address = "10.0.0.9:5001", Version = "0.34.0", Protocol = 17 };
 }

@@ -17,28 +17,28 @@ namespace JobNode.Tests.Raft;
 public sealed class LogProtocolTests
 {
     [Theory]
-    [InlineData("18 18 18", 18)]
-    [InlineData("18 18 17", 17)]
-    [InlineData("18 18 18 worker:17", 18)]
-    [InlineData("18 18 18 joining:17", 17)]
-    [InlineData("joining:18", 18)]
-    [InlineData("worker:18", 0)]
+    [InlineData("19 19 19", 19)]
+    [InlineData("19 19 18", 18)]
+    [InlineData("19 19 19 worker:18", 19)]
+    [InlineData("19 19 19 joining:18", 18)]
+    [InlineData("joining:19", 19)]
+    [InlineData("worker:19", 0)]
     public void The_negotiated_protocol_is_the_lowest_of_the_voters_and_the_learner(string nodes, uint common)
     {
         Report report = ReportOf(nodes);
         LogProtocol.Negotiate(report, "joining", required: 0);
         Assert.Equal(common, report.Totals.Protocol);
 
-        // If the state already has secret jobs, all voters must support them.
-        LogProtocol.Negotiate(report, "joining", required: LogProtocol.SecretJobs);
-        Assert.Equal(LogProtocol.SecretJobs, report.Totals.Protocol);
+        // If the state already uses a protocol, all voters must support it.
+        LogProtocol.Negotiate(report, "joining", required: LogProtocol.Current);
+        Assert.Equal(LogProtocol.Current, report.Totals.Protocol);
     }
 
     [Theory]
-    [InlineData("18 18 16", 17)]
-    [InlineData("18 18 0", 17)] // The third voter has never reported.
-    [InlineData("18 16 16", 16)]
-    [InlineData("17 17 8 8", 8)]
+    [InlineData("19 19 17", 18)]
+    [InlineData("19 19 0", 18)] // The third voter has never reported.
+    [InlineData("19 17 17", 17)]
+    [InlineData("18 18 8 8", 8)]
     public void A_majority_does_not_wait_for_a_voter_that_can_only_return_upgraded(string nodes, uint common)
     {
         Report report = ReportOf(nodes);

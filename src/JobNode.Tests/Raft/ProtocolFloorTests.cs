@@ -66,7 +66,7 @@ public sealed class ProtocolFloorTests
 
         await cluster.EnqueueAsync(leader);
 
-        var stop = new Command { ExpireTombstones = new Expire { Max = 1 } };
+        var stop = new Command { ExpireTombstones = new Expire { Max = 1 }, Protocol = LogProtocol.Oldest };
         Assert.Equal(stop, EntriesOf(cluster, leader)[^1].Commands[0]);
 
         await cluster.StartAsync(2);
@@ -78,7 +78,7 @@ public sealed class ProtocolFloorTests
         bool HasReported(string voter) => cluster.Get<AddressBook>(leader).ProtocolOf(voter) == LogProtocol.Current;
     }
 
-    /// <summary>Leaves the voters stopped, and each recorded as 0.29 would have recorded it.</summary>
+    /// <summary>Leaves the voters stopped, and each recorded as the version below the floor records it.</summary>
     private static async Task CreateOldDataAsync(ClusterUnderTest cluster)
     {
         await cluster.StartAsync();
@@ -89,7 +89,7 @@ public sealed class ProtocolFloorTests
         {
             using var directory = new DataDirectory(cluster.OptionsOf(node).DataDirectory);
             VoterLine[] voters = VoterLine.ParseAll(directory.KnownVoters);
-            directory.KnownVoters = [.. voters.Select(voter => (voter with { Protocol = 16 }).Text)];
+            directory.KnownVoters = [.. voters.Select(voter => (voter with { Protocol = LogProtocol.Oldest - 1 }).Text)];
         }
     }
 

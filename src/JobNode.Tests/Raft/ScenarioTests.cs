@@ -194,15 +194,15 @@ public sealed class ScenarioTests : IDisposable
         {
             Address = $"{voter + 1}",
             IsVoter = true,
-            Version = _upgraded.Contains(voter) ? "0.35" : "0.34",
-            Protocol = LogProtocol.SecretJobs - (_upgraded.Contains(voter) ? 0u : 1u),
+            Version = _upgraded.Contains(voter) ? "0.36" : "0.35",
+            Protocol = LogProtocol.CancelledChains - (_upgraded.Contains(voter) ? 0u : 1u),
         })];
         var report = new Report { Members = { members }, Totals = new Totals() };
         LogProtocol.Negotiate(report, learner: null, required: 0);
-        Print($"secret jobs are {(report.Totals.Protocol >= LogProtocol.SecretJobs ? "allowed"
+        Print($"continued chains are {(report.Totals.Protocol >= LogProtocol.CancelledChains ? "allowed"
             : $"rejected because of {report.Totals.Outdated}")}");
-        bool mayOldJoin = LogProtocol.MayJoin(new Member { Protocol = LogProtocol.SecretJobs - 1 }, members);
-        Print($"a new voter needs version {(mayOldJoin ? "0.34" : "0.35")}");
+        bool mayOldJoin = LogProtocol.MayJoin(new Member { Protocol = LogProtocol.CancelledChains - 1 }, members);
+        Print($"a new voter needs version {(mayOldJoin ? "0.35" : "0.36")}");
     }
 
     /// <summary>Waits until all committed entries are applied and due snapshots are written, and activates applied

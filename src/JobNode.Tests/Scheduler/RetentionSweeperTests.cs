@@ -41,32 +41,17 @@ public sealed class RetentionSweeperTests
     }
 
     [Fact]
-    public void A_long_result_stays_until_a_retention_is_set_and_needs_the_new_command_only_once_it_is_due()
+    public void A_long_result_stays_until_a_retention_is_set()
     {
         Propose(Enqueue(1), Pull(1));
         _real.Advance(Day + Second);
         Propose(Enqueue(2), EnqueueLong(3), Enqueue(4), Pull(2, top: 3), Enqueue(5), Pull(3));
         Assert.Equal([2, 3, 4, 5], Expire(_leader));
-        Assert.False(HasLoggedNewCommand());
 
         _real.Advance(Day + Second);
         Assert.Equal([3], Expire(_leader));
-        Assert.True(HasLoggedNewCommand());
         Assert.Equal([3], Expire(_leader));
         Assert.Empty(Expire(_leader, isRetentionSet: true));
-    }
-
-    [Fact]
-    public void Beside_an_older_voter_the_expiry_stops_before_a_long_result()
-    {
-        Propose(Enqueue(1), Pull(1));
-        _real.Advance(Second);
-        Propose(EnqueueLong(2), Pull(2), Enqueue(3), Pull(3));
-        _real.Advance(2 * Day);
-
-        Assert.Equal([2, 3], Expire(_leader, protocol: LogProtocol.LongResults - 1));
-        Assert.False(HasLoggedNewCommand());
-        Assert.Equal([2], Expire(_leader));
     }
 
     [Fact]
@@ -109,13 +94,13 @@ public sealed class RetentionSweeperTests
         _real.Advance(2 * Day);
         Propose([Enqueue(4), Pull(4), .. CancelChain(5, done: 2), EnqueueLong(6), Pull(6)]);
         Assert.Equal([3, 4, 5, 6], Expire(_leader));
-        Assert.Equal(0U, RequiredProtocol);
+        Assert.InRange(RequiredProtocol, 0U, LogProtocol.Oldest);
         Assert.Null(RetentionSweeper.FindExpiryMs(
             _leader.Tables, QueueFixture.ListAll(_leader.Tables).Single(job => job.Id == 3), new() { DataDirectory = "" }));
 
         _real.Advance(2 * Day);
         Assert.Equal([3, 4, 5, 6], Expire(_leader, protocol: LogProtocol.CancelledChains - 1));
-        Assert.Equal(0U, RequiredProtocol);
+        Assert.InRange(RequiredProtocol, 0U, LogProtocol.Oldest);
         Assert.Equal([3, 6], Expire(_leader));
         Assert.Equal(LogProtocol.CancelledChains, RequiredProtocol);
         Assert.Empty(Expire(_leader, isRetentionSet: true));
@@ -246,8 +231,6 @@ public sealed class RetentionSweeperTests
     ];
 
     private static Command Pull(int key, uint top = 1) => new() { Pull = new Pull { Key = Number(key), Top = top } };
-
-    private bool HasLoggedNewCommand() => _log.Exists(entry => entry.Commands.Any(command => command.ExpireShort is not null));
 
     /// <returns>The IDs of the remaining jobs.</returns>
     private static int[] Expire(

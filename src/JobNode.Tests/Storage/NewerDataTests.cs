@@ -80,17 +80,23 @@ public sealed class NewerDataTests : IDisposable
     }
 
     [Theory]
-    [InlineData(false, LogProtocol.Oldest - 1, null)]
-    [InlineData(false, LogProtocol.Oldest, "0.30")]
-    [InlineData(false, LogProtocol.Current, "0.30")]
-    [InlineData(true, 0U, "0.35")]
-    public void The_marker_waits_for_the_floor_and_rises_only_with_a_newer_command(bool isNewer, uint ofVoters, string? version)
+    [InlineData("nack", LogProtocol.Oldest - 1, null)]
+    [InlineData("nack", LogProtocol.Oldest, "0.30")]
+    [InlineData("nack", LogProtocol.Current, "0.30")]
+    [InlineData("expiry", 0U, "0.35")]
+    [InlineData("stop", 0U, "0.35")]
+    public void The_marker_waits_for_the_floor_and_rises_only_with_a_newer_command(string kind, uint ofVoters, string? version)
     {
         using var directory = new DataDirectory(DataPath);
         Directory.CreateDirectory(directory.Journal);
         var voters = new VoterSet(directory);
         var guard = new DowngradeGuard(directory, voters);
-        Command command = isNewer ? new() { ExpireShort = new() } : new() { NackAhead = new() };
+        Command command = kind switch
+        {
+            "nack" => new() { NackAhead = new() },
+            "expiry" => new() { ExpireShort = new() },
+            _ => new() { ExpireTombstones = new(), Protocol = LogProtocol.Oldest },
+        };
 
         guard.OnApplied(new Entry { Commands = { command } });
         voters.SetProtocol(ofVoters);
@@ -132,7 +138,7 @@ public sealed class NewerDataTests : IDisposable
     [Fact]
     public void Every_protocol_has_its_own_version_and_this_build_can_read_the_newest()
     {
-        IEnumerable<uint> protocols = Enumerable.Sequence(LogProtocol.Oldest, LogProtocol.Current, step: 1U);
+        IEnumerable<uint> protocols = Enumerable.Sequence(LogProtocol.BaseFormat, LogProtocol.Current, step: 1U);
         Version[] versions = [.. protocols.Select(LogProtocol.VersionOf)];
         Assert.Equal(versions.Distinct().Order(), versions);
         Assert.True(versions[^1] <= Version.Parse(BuildInfo.Version));

@@ -1,4 +1,3 @@
-using JobNode.Api.Proxying;
 using JobNode.Membership.Reports;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -13,14 +12,6 @@ internal sealed class ProtocolGate(
 {
     /// <summary>This is long enough for all nodes to connect to a new leader.</summary>
     private static readonly TimeSpan NegotiationTimeout = TimeSpan.FromSeconds(3);
-
-    /// <summary>An endpoint filter. It must precede the <see cref="LeaderProxy"/>, since old leaders lack the route.</summary>
-    public Func<EndpointFilterInvocationContext, EndpointFilterDelegate, ValueTask<object?>> Require(uint feature) =>
-        async (context, next) =>
-        {
-            await RequireAsync(feature, context.HttpContext.RequestAborted);
-            return await next(context);
-        };
 
     /// <exception cref="ProblemException">A voter does not support the feature, or that is not known yet.</exception>
     public Task RequireAsync(uint feature, CancellationToken token) =>

@@ -26,14 +26,14 @@ internal sealed class OldPeers(IServiceProvider node)
         Other,
         Old,
 
-        /// <summary>A leader that refuses old nodes itself, as one of 0.34 does not.</summary>
+        /// <summary>A leader whose floor is as high as ours, so that it refuses old nodes itself.</summary>
         StrictLeader,
     }
 
     /// <exception cref="IOException">This node's cluster is running, and is too old.</exception>
     public async Task RequireNoneAsync()
     {
-        // This node's own record is not enough: 0.34 runs beside voters that this version refuses.
+        // This node's own record is not enough: the last release runs beside voters that this version refuses.
         if (_addresses.HasVoters && _addresses.KnownVoters.All(voter => _addresses.ProtocolOf(voter.Name) >= LogProtocol.Oldest))
         {
             return;
@@ -85,7 +85,7 @@ internal sealed class OldPeers(IServiceProvider node)
                 return Peer.Old;
             }
 
-            return reply.Leader == reply.Address && reply.Protocol > LogProtocol.Oldest ? Peer.StrictLeader : Peer.Other;
+            return reply.Leader == reply.Address && reply.OldestProtocol >= LogProtocol.Oldest ? Peer.StrictLeader : Peer.Other;
         }
         catch (Exception error) when (error is RpcException or HttpRequestException or OperationCanceledException)
         {

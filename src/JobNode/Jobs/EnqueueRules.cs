@@ -267,7 +267,6 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
     private Outcome? FindRefusal(Job command, UInt128 batch)
     {
-        // A node up to 0.34 would take a new code for a success.
         if (!tables.SecretBatches.Admits(batch, command.IsSecret))
         {
             return new Outcome { Code = Code.KeyReused, MixesSecretJobs = true };

@@ -25,14 +25,16 @@ internal sealed class DowngradeGuard(DataDirectory directory, VoterSet voters, P
     /// The version that the marker must name, or null if none is needed yet. Until a majority of the voters has been upgraded,
     /// this one can still go back to their version, so opening the data must not mark it.
     /// </summary>
-    private Version? Needed => voters.Negotiated.IsCompleted || _used > LogProtocol.Oldest ? LogProtocol.VersionOf(_used) : null;
+    private Version? Needed =>
+        voters.Negotiated.IsCompleted || _used > LogProtocol.BaseFormat ? LogProtocol.VersionOf(_used) : null;
 
     public void OnApplied(Entry entry)
     {
         uint used = _used;
         for (int i = 0; i < entry.Commands.Count; i++)
         {
-            used = Math.Max(used, LogProtocol.RequiredBy(entry.Commands[i]));
+            Command command = entry.Commands[i];
+            used = Math.Max(used, Math.Max(command.Protocol, LogProtocol.RequiredBy(command)));
         }
 
         _used = used;

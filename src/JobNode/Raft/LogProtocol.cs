@@ -23,9 +23,13 @@ namespace JobNode.Raft;
 /// </remarks>
 internal static class LogProtocol
 {
-    /// <summary>The protocol of 0.30 to 0.34. Its features need no gates, since <see cref="ProtocolFloor"/> covers them all.
+    /// <summary>
+    /// The protocol of <see cref="Upgrades.Oldest"/>. Its features need no gates, since <see cref="ProtocolFloor"/> covers them.
     /// </summary>
-    public const uint Oldest = 17;
+    public const uint Oldest = 18;
+
+    /// <summary>What all data of this version needs, even if it uses no later feature.</summary>
+    public const uint BaseFormat = 17;
 
     /// <summary>Job.is_secret.</summary>
     public const uint SecretJobs = 18;
@@ -45,10 +49,10 @@ internal static class LogProtocol
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = JobStateMachine.Protocol;
 
-    /// <summary>The oldest version that has a protocol, or the floor. Markers, snapshots and backups name it.</summary>
+    /// <summary>The oldest version that has a protocol, or the base format. Markers, snapshots and backups name it.</summary>
     public static Version VersionOf(uint protocol) => protocol switch
     {
-        <= Oldest => new(0, 30),
+        <= BaseFormat => new(0, 30),
         SecretJobs => new(0, 35),
         _ => JobStateMachine.ProtocolVersion,
     };
@@ -85,7 +89,7 @@ internal static class LogProtocol
         report.Totals.Outdated = voters.FindOutdated();
     }
 
-    /// <summary>The protocol that all voters must support before a command is proposed; 0 if the floor is enough.</summary>
+    /// <summary>The protocol that a voter needs to apply a command; 0 if the base format is enough.</summary>
     public static uint RequiredBy(Command command) => command.KindCase switch
     {
         Kind.EnqueueWithHash or Kind.EnqueueFile or Kind.EnqueueFiles => RequiredBy(command.NewJobSettings!),

@@ -20,7 +20,7 @@ internal sealed class ProtocolFloor(VoterSet voters, AddressBook addresses)
     {
         if (CountSupported() < voters.Count)
         {
-            entry.Commands.Add(new Command { ExpireTombstones = new Expire { FinishedBeforeMs = 0, Max = 1 } });
+            entry.Commands.Add(new Command { ExpireTombstones = new Expire { Max = 1 }, Protocol = LogProtocol.Oldest });
         }
     }
 

@@ -7,10 +7,12 @@
 {{- $image := (first .spec.template.spec.containers).image }}
 {{- $label := dig "metadata" "labels" "app.kubernetes.io/version" "" . }}
 {{- $running := regexFind ":v?\\d+\\.\\d+\\.\\d+" $image | trimAll ":v" | default $label }}
-{{- $isOutdated := regexMatch "^0\\.([12]?\\d|3[0-3])\\." $running }}
+{{- $oldest := "0.35" }}
+{{- $release := regexFind "^\\d+\\.\\d+\\.\\d+" $running }}
+{{- $isOutdated := and $release (semverCompare (print "<" $oldest ".0") $release) }}
 {{- if and .spec.replicas $isOutdated (not $.Values.maintenance.enabled) }}
 {{- fail (print "The voters run jobnode " $running ", too old for a rolling update. Nothing was changed. Stop all nodes "
-  "and start them with this version, or upgrade the cluster to 0.34 first. To stop and start them:\n"
+  "and start them with this version, or upgrade the cluster to " $oldest " first. To stop and start them:\n"
   "1. Repeat this upgrade with --set maintenance.enabled=true,image.tag=\n"
   (printf "2. kubectl -n %s wait pod -l app.kubernetes.io/instance=%s --for=delete --timeout=2m\n" $ns $.Release.Name)
   "3. Repeat this upgrade with --set maintenance.enabled=false") }}

@@ -39,7 +39,7 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
     };
 
     /// <summary>These only identify a file and its run, which FileTests covers.</summary>
-    private static readonly string[] OfFiles = ["source", "path", "legacyKey", "run"];
+    private static readonly string[] OfFiles = ["source", "path", "run"];
 
     private static readonly string[] Ways =
         ["query", "form", "URL-encoded form", "bulk query", "bulk form", "line", "digest", "file", "CLI"];

@@ -99,6 +99,7 @@ public sealed class JsonJobParserTests
     [Theory]
     [InlineData("{\"text\":\"a\",\"iterations\":3,\"bacth\":\"x\"}", "did you mean \"batch\"")]
     [InlineData("{\"text\":\"a\",\"iterations\":3,\"colour\":\"x\"}", "Unknown field \"colour\"")]
+    [InlineData("{\"text\":\"a\",\"iterations\":3,\"legacyKey\":\"x\"}", "Unknown field \"legacyKey\"")]
     [InlineData("{\"text\":\"a\",\"text\":\"b\",\"iterations\":3}", "only once")]
     [InlineData("{\"text\":\"a\",\"iterations\":3,\"iterations\":4}", "twice")]
     [InlineData("{\"text\":5,\"iterations\":3}", "quotation marks")]

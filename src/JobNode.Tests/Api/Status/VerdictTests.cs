@@ -129,7 +129,7 @@ public sealed class VerdictTests
         StatusOf(Node("a", "leader") with { Version = "0.13.0" }),
         ClusterHealth.Concern,
         "Needs attention. No jobs to do. The cluster is available. a is too old: it runs jobnode 0.13.0, which is older than "
-        + "0.30. Stop all nodes and start them with this version, or upgrade the cluster to 0.34 first.");
+        + "0.35. Stop all nodes and start them with this version, or upgrade the cluster to 0.35 first.");
 
     [Fact]
     public void A_saturated_leader_is_named_as_the_limit_also_beside_other_problems()

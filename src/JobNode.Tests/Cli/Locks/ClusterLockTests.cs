@@ -8,8 +8,8 @@ using Microsoft.AspNetCore.Http;
 namespace JobNode.Tests.Cli.Locks;
 
 /// <summary>
-/// Tests <c>jobnode lock --cluster</c> at a node whose jobs complete at once, with the digest of their body. Like version 0.34,
-/// it has no secret jobs, so the command resumes a lock that such a version has begun.
+/// Tests <c>jobnode lock --cluster</c> at a node whose jobs complete at once, with the digest of their body. It has no
+/// secret jobs, so the command resumes a lock that version 0.34 has begun.
 /// </summary>
 public sealed class ClusterLockTests : IDisposable
 {
@@ -79,24 +79,18 @@ public sealed class ClusterLockTests : IDisposable
         Assert.Contains(message, errors);
     }
 
-    [Theory]
-    [InlineData("path-unknown", 404)]
-    [InlineData("node-outdated", 501)]
-    public async Task No_lock_begins_beside_an_older_node(string problem, int status)
+    [Fact]
+    public async Task No_lock_begins_beside_an_older_node()
     {
         File.Delete(Progress);
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            http.Response.StatusCode = status;
-            return FakeNode.ProblemOf(problem, status);
-        });
-        node.Permissions = "\"enqueue\"";
+        await using FakeNode node = await StartAsync();
+        node.Status = TestStatus.StatusOf(TestStatus.Node("a", "leader") with { Version = "0.34.0" });
 
         CliRun run = await node.RunAsync(Command);
 
         Assert.Equal((1, false), (run.Code, File.Exists(Progress)));
-        Assert.Contains("cannot keep a lock's jobs secret", run.Errors);
-        Assert.All(node.Calls, call => Assert.StartsWith("DELETE /secret-jobs", call));
+        Assert.Contains("a is too old", run.Errors);
+        Assert.Empty(node.Calls);
     }
 
     [Fact]

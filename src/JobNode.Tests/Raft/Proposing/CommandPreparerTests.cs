@@ -50,24 +50,6 @@ public sealed class CommandPreparerTests : IDisposable
         }
     }
 
-    /// <summary>Once it holds a job with a key, such a leader indexes both lists.</summary>
-    [Fact]
-    public async Task Files_reach_a_leader_of_0_34_with_an_empty_path_and_old_key_each()
-    {
-        await using var cluster = new ClusterUnderTest(1);
-        await cluster.StartAsync();
-        var file = new NewJob(new JobSettings { Iterations = 100, SourceKey = 1 }) { Name = "a", Path = $"/{Hidden}/a" };
-        var http = new DefaultHttpContext();
-        http.Features.Set(Caller.Of(IPAddress.Loopback));
-
-        Command[] commands = await cluster.Get<Enqueuer>(0).ToCommandsAsync([file, file with { Name = "b" }], http);
-
-        FileJobs files = Assert.Single(commands).EnqueueFiles;
-        Assert.Equal(["", ""], files.Paths);
-        Assert.Equal(["", ""], files.LegacyKeys);
-    }
-
-    /// <summary>A node of 0.34 sends both.</summary>
     [Fact]
     public void An_entry_loses_the_paths_and_old_keys_of_its_files_and_nothing_else()
     {
@@ -128,7 +110,7 @@ public sealed class CommandPreparerTests : IDisposable
             await UploadAsync(query, new FormUrlEncodedContent([new("data", "x"), new("idempotencyKey", $"key-{names.Count}")]));
             await SendLineAsync(query, "\"text\":\"x\"");
             await SendLineAsync(query, $"\"digest\":\"{new string('1', 128)}\"");
-            await SendLineAsync(query, "\"text\":\"x\",\"hash\":\"sha256\",\"proof\":true,\"legacyKey\":\"old\"");
+            await SendLineAsync(query, "\"text\":\"x\",\"hash\":\"sha256\",\"proof\":true");
             await SendLineAsync(query, $"\"text\":\"x\",\"idempotencyKey\":\"key-{names.Count}\"");
         }
 

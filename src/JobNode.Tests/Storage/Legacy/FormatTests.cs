@@ -46,6 +46,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.26")]
     [InlineData("0.28")]
     [InlineData("0.30")]
+    [InlineData("0.35")]
     public async Task A_backup_is_checked_and_restored_whole(string version)
     {
         string backup = FormatSamples.PathOf($"{version}.backup");
@@ -91,6 +92,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.26")]
     [InlineData("0.28")]
     [InlineData("0.30")]
+    [InlineData("0.35")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -134,6 +136,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.25")]
     [InlineData("0.28")]
     [InlineData("0.30")]
+    [InlineData("0.35")]
     public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
@@ -259,6 +262,18 @@ public sealed class FormatTests : IDisposable
         var lease = new Lease { Pull = new Pull { Key = Key(1), Top = 2 }, DurationMs = 1 };
         Outcome outcome = machine.Apply(new Command { Lease = lease }, machine.Tables.LastTimeMs);
         Assert.Equal(["first/ahead", "second/ahead"], outcome.Jobs.Select(job => job.Name));
+    }
+
+    [Fact]
+    public async Task The_secret_job_and_the_long_result_of_version_0_35_are_kept_and_need_that_version()
+    {
+        Unpack("0.35");
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
+        List<JobRecord> jobs = QueueFixture.ListAll(ReadState());
+        Assert.Single(jobs, job => job.IsSecret);
+        Assert.Single(jobs, job => job is { IsLong: true, State: JobState.Pulled });
+        using var data = new DataDirectory(DataPath);
+        Assert.Equal(new Version(0, 35), VersionMarker.Read(data.Journal));
     }
 
     /// <summary>In 0.11, "production" and "dev" shared a hash bucket.</summary>

@@ -6,7 +6,6 @@ using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Raft.Applying;
 using JobNode.Scheduler;
 using JobNode.Security;
@@ -16,12 +15,11 @@ namespace JobNode.Api.Endpoints;
 
 /// <summary><c>DELETE /secret-jobs</c>: erases the jobs of a <see cref="SecretKey"/>, which is all the authority it takes.
 /// </summary>
-/// <remarks>For a new key it logs nothing, so a client can call it to learn whether the cluster keeps secrets.</remarks>
+/// <remarks>For a new key it logs nothing, so the CLI of 0.35 calls it to learn whether the cluster keeps secrets.</remarks>
 internal static class SecretEndpoints
 {
     public static void MapSecretJobs(this IEndpointRouteBuilder routes) =>
         routes.MapDelete("/secret-jobs", EraseAsync).RequireScope("enqueue")
-            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.SecretJobs))
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync)
             .ExcludeFromDescription();
 

@@ -28,14 +28,7 @@ internal sealed class Enqueuer(
     TimeProvider time)
 {
     /// <summary>Reads the fields of a request's query and headers.</summary>
-    public async ValueTask<JobFields> ReadFieldsAsync(HttpContext http, Places query)
-    {
-        var fields = JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
-
-        // Clients expect a lack of support for secret jobs to fail the whole request, rather than each job.
-        await gate.RequireAsync(fields.RequiredProtocol, http.RequestAborted);
-        return fields;
-    }
+    public JobFields ReadFields(HttpContext http, Places query) => JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
 
     /// <summary>Throws unless all voters support the job. Just after a start, it may take seconds until that is known.</summary>
     public Task RequireSupportAsync(JobSettings settings, HttpContext http) =>
@@ -208,9 +201,6 @@ internal sealed class Enqueuer(
             files.Names.Add(job.Name);
         }
 
-        // A leader of 0.34 expects an element of each per file.
-        files.Paths.Add(Enumerable.Repeat("", jobs.Length));
-        files.LegacyKeys.Add(files.Paths);
         return files;
     }
 

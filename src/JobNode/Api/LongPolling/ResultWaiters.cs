@@ -134,7 +134,7 @@ internal sealed class ResultWaiters : IDisposable
                 var request = new ResultsRequest { Pull = pull };
                 ResultsReply reply =
                     leader.IsSelf ? CountLocally(pull) : await leader.Rpc.AwaitResultsAsync(request, cancellationToken: token);
-                return reply.HasReady ? reply.Ready : pull.Top;
+                return reply.Ready;
             }
             catch (RpcException) when (!token.IsCancellationRequested)
             {

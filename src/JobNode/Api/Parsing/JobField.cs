@@ -68,7 +68,6 @@ internal sealed class JobField(string name, FieldType type, Places places, strin
         new("source", FieldType.Text, Places.Query | Places.BulkQuery,
             "What is being sent, such as a folder. Its files can safely be sent again."),
         new("path", FieldType.Text, Places.Query | Places.Json, "With a source: identifies the file, together with its content."),
-        new("legacyKey", FieldType.Text, Places.Json, "Ignored. The CLI of 0.34 sends it.") { IsHidden = true },
         new("run", FieldType.Text, Places.Query | Places.BulkQuery, "With a batch: the run that POST /senders has begun."),
         new("secret", FieldType.Boolean, Places.BulkQuery, "Show the results only to requests with the batch's key.")
         {

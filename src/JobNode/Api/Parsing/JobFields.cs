@@ -2,7 +2,6 @@ using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Raft;
 
 namespace JobNode.Api.Parsing;
 
@@ -44,9 +43,6 @@ internal sealed class JobFields
 
     /// <summary>Nonzero if the jobs are files, which are identified by their path and content.</summary>
     public ulong SourceKey { get; private set; }
-
-    /// <summary>The protocol that all voters must support for the request as a whole.</summary>
-    public uint RequiredProtocol => _secretBatch is null ? 0 : LogProtocol.SecretJobs;
 
     public string? this[string field] => _texts[JobField.IndexOf(field)];
 

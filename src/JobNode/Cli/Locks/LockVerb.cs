@@ -285,11 +285,6 @@ internal static class LockVerb
         {
             Key = SecretKey.CreateText(),
         };
-        if (state.Key is not null)
-        {
-            await SecretBatch.RequireSupportAsync(parsed, api, cancellation);
-        }
-
         state.ClusterId = clusterId;
         var clusterLock = new ClusterLock(parsed, api, state, progressFile);
         double fractionDone = await clusterLock.ReadProgressAsync(cancellation);

@@ -34,24 +34,6 @@ internal sealed class SecretBatch : PieceBatch
 
     protected override string HowToGiveUp => $"repeat it with --abandon, or {base.HowToGiveUp}";
 
-    /// <summary>Fails unless the cluster keeps jobs secret. It erases those of a key that has none, which logs nothing.</summary>
-    public static async Task RequireSupportAsync(ParseResult parsed, ApiClient api, CancellationToken cancellation)
-    {
-        string preference = new SecretKey(SecretKey.CreateText()).Preference;
-        try
-        {
-            await Retries.ForWait(parsed).RunAsync(
-                () => api.SendAsync(HttpMethod.Delete, Route, cancellation, preference: preference), cancellation);
-        }
-        catch (JobNodeException failure) when (failure.IsUnsupported || failure.Kind == JobNodeException.NodeOutdated)
-        {
-            throw new CliException(
-                $"the cluster at {failure.Node} cannot keep a lock's jobs secret, because that node or a voter is older than "
-                + "0.35, so other clients could open the lock. Upgrade it, or omit --cluster. 'jobnode members' lists the "
-                + "versions.");
-        }
-    }
-
     /// <summary>Erases all jobs. It outlasts any outage, because the key is deleted with the progress.</summary>
     public override Task CleanUpAsync(bool cancelsRest, CancellationToken cancellation) =>
         Retry.RunAsync(() => Api.SendAsync(HttpMethod.Delete, Route, cancellation), cancellation);

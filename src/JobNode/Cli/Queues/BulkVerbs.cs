@@ -106,16 +106,6 @@ internal static class BulkVerbs
         }
 
         string path = selection.AppendTo(route) + (selection.IsAllClients ? "&allClients=true" : "");
-
-        // Leaders up to 0.34 select everybody's jobs if the caller has none, unless it is named. A resume loses no work, and must
-        // be able to lift a batch's pause for all clients.
-        if (selection.PrefersOwnJobs && verb != "resume")
-        {
-            CallerView caller = await parsed.RetryAsync(
-                () => api.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
-            path = new JobSelection { Client = caller.Name }.AppendTo(path);
-        }
-
         if (answers is not null)
         {
             await ConfirmAndChangeAsync(verb, path, selection.PrefersOwnJobs, answers, parsed, api, cancellation);

@@ -193,7 +193,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient api, JobSelectio
     private List<string> DescribeGaps(ResultPage last)
     {
         const string Resend = "send those files again or, for jobs without a file, use a new batch or 'enqueue --replace'.";
-        IReadOnlyList<SenderView> senders = last.Changed == true ? [] : last.Senders ?? [];
+        IReadOnlyList<SenderView> senders = last.Senders ?? [];
         List<string> gaps = [];
         if (_pending > 0)
         {

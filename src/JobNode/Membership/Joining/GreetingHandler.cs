@@ -57,6 +57,7 @@ internal sealed class GreetingHandler(
             NotReadyReason = condition.Traits.IsReady ? "" : condition.Reason,
             Duplicate = duplicate ?? "",
             Protocol = LogProtocol.Current,
+            OldestProtocol = LogProtocol.Oldest,
             Voters = { addresses.KnownVoters },
             ConfigurationVersion = voters.Configuration.Version,
             CommitIndex = log.CommitIndex,

@@ -6,8 +6,8 @@ using JobNode.Protocol;
 namespace JobNode.Raft.Admission;
 
 /// <summary>
-/// Keeps an expiry away from the pulled jobs that are long, and from long cancelled chains. The commands for that rule out a
-/// rollback, so each is used only if an older one would evict such a job.
+/// Keeps an expiry away from the pulled jobs that are long, and from long cancelled chains. The command that spares chains rules
+/// out a rollback, so it is used only if the other would evict one.
 /// </summary>
 /// <remarks>It is called under the state lock.</remarks>
 internal sealed class LongResults
@@ -43,16 +43,16 @@ internal sealed class LongResults
     /// <param name="tables">The state.</param>
     /// <param name="expire">The cutoffs.</param>
     /// <param name="protocol">The log protocol that all voters support. If it lacks the newer command, the expiry stops before
-    /// the first long job, and all later history stays with it.</param>
+    /// the first long chain, and all later history stays with it.</param>
     public Command? Spare(JobTables tables, Expire expire, uint protocol)
     {
         long cutoffMs = expire.FinishedBeforeMs;
         if (!tables.Queues.TryFindLongChain(first: 0, out int chain) || tables.Jobs[chain].FinishedMs >= cutoffMs)
         {
-            return SparePulled(tables, expire, protocol);
+            return SparePulled(tables, expire);
         }
 
-        Command? older = SparePulled(tables, new Expire(expire) { FinishedBeforeMs = tables.Jobs[chain].FinishedMs }, protocol);
+        Command? older = SparePulled(tables, new Expire(expire) { FinishedBeforeMs = tables.Jobs[chain].FinishedMs });
         if (older is not null || protocol < LogProtocol.CancelledChains)
         {
             return older;
@@ -64,42 +64,9 @@ internal sealed class LongResults
         return isDue ? new Command { ExpireSparingChains = new ExpireShort { Expire = expire, FirstPull = _firstPull } } : null;
     }
 
-    private Command? SparePulled(JobTables tables, Expire expire, uint protocol)
+    private Command? SparePulled(JobTables tables, Expire expire)
     {
-        if (FindFirstAtRiskMs(tables, expire) is { } pulledMs)
-        {
-            if (protocol >= LogProtocol.LongResults)
-            {
-                bool isDue = FindOldestOtherPull(tables)?.TimeMs < expire.FinishedBeforeMs
-                    || tables.HasExpiredOthersThanPulled(expire);
-                return isDue ? new Command { ExpireShort = new ExpireShort { Expire = expire, FirstPull = _firstPull } } : null;
-            }
-
-            expire = new Expire(expire) { FinishedBeforeMs = pulledMs };
-        }
-
-        return tables.HasExpired(expire) ? new Command { Expire = expire } : null;
-    }
-
-    /// <summary>Returns when the first long job was pulled that the older command might evict; null if there is none.</summary>
-    private static long? FindFirstAtRiskMs(JobTables tables, Expire expire)
-    {
-        if (!tables.Deliveries.Pulls.TryFindExpired(expire.FinishedBeforeMs, out _))
-        {
-            return null;
-        }
-
-        ulong cursor = 0;
-        for (uint left = expire.Max; left > 0 && tables.Queues.Pulled.TryNext(cursor, out cursor, out int slot); left--)
-        {
-            cursor++;
-            if (tables.Jobs[slot].IsLong)
-            {
-                long pulledMs = tables.Deliveries.FindPull(tables.Jobs[slot])!.Value.TimeMs;
-                return pulledMs < expire.FinishedBeforeMs ? pulledMs : null;
-            }
-        }
-
-        return null;
+        bool isDue = FindOldestOtherPull(tables)?.TimeMs < expire.FinishedBeforeMs || tables.HasExpiredOthersThanPulled(expire);
+        return isDue ? new Command { ExpireShort = new ExpireShort { Expire = expire, FirstPull = _firstPull } } : null;
     }
 }

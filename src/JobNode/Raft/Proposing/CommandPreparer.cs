@@ -25,8 +25,7 @@ internal static class CommandPreparer
             }
 
             command.NewJobSettings?.JobsMax = 0;
-            RemovePaths(command);
-            RemoveOldKeys(command);
+            RemoveUnlogged(command);
         }
 
         ConfinedKeys.Resolve(tables, entry);
@@ -41,22 +40,17 @@ internal static class CommandPreparer
         }
     }
 
-    /// <summary>A node of 0.34 sends each file's absolute path, which users are promised is not stored.</summary>
-    private static void RemovePaths(Command command)
-    {
-        command.NewJob?.Path = "";
-        command.EnqueueFiles?.Paths.Clear();
-    }
-
-    private static void RemoveOldKeys(Command command)
+    private static void RemoveUnlogged(Command command)
     {
         if (command.NewJob is { } job)
         {
+            job.Path = "";
             job.LegacyKey = "";
             job.OldKeys.Clear();
         }
         else if (command.EnqueueFiles is { } files)
         {
+            files.Paths.Clear();
             files.LegacyKeys.Clear();
         }
         else if ((command.Pull ?? command.Lease?.Pull) is { } pull)
