@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using JobNode.Api;
+using JobNode.Api.Limiting;
 using JobNode.Hosting.Telemetry;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;

@@ -20,7 +20,7 @@ public sealed class FullQueueTests
 {
     private const long Limit = 1 << 20;
 
-    private static readonly long Room = new MemoryShares(Limit).UsualRoom;
+    private static readonly long Room = new MemoryShares(Heap: 0, Limit).UsualRoom;
     private static readonly int JobsThatFit = (int)(Room / Footprint.BytesOf(0, hasKey: false, hasBatch: false, name: ""));
 
     [Fact]

@@ -2,7 +2,9 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using JobNode.Api;
+using JobNode.Api.Limiting;
 using JobNode.Hosting;
+using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Tests.Support;
@@ -31,10 +33,10 @@ public sealed class ConnectionTests
     public void The_default_limits_grow_with_the_memory(long containerMiB, int plain, int withTls, int perAddress, int uploads)
     {
         Assert.SkipWhen(ConnectionCounts.Ceiling < plain, "This needs a higher limit of open files.");
-        ConnectionCounts Defaults(bool hasTls) => ConnectionCounts.DefaultFor((containerMiB << 20) / 4 * 3, hasTls);
+        var memory = MemoryShares.DefaultFor((containerMiB << 20) / 4 * 3);
 
-        Assert.Equal(new ConnectionCounts(plain, perAddress, uploads), Defaults(hasTls: false));
-        Assert.Equal(new ConnectionCounts(withTls, perAddress, uploads), Defaults(hasTls: true));
+        Assert.Equal(new ConnectionCounts(plain, perAddress, uploads), ConnectionCounts.DefaultFor(memory, hasTls: false));
+        Assert.Equal(new ConnectionCounts(withTls, perAddress, uploads), ConnectionCounts.DefaultFor(memory, hasTls: true));
     }
 
     [Theory]
@@ -44,7 +46,7 @@ public sealed class ConnectionTests
     [InlineData(4096, 1024)]
     [InlineData(10_000, 2500)]
     public void One_address_gets_a_quarter_or_up_to_half_of_a_low_limit(int max, int expected) =>
-        Assert.Equal(expected, ConnectionCounts.Of(max, heapBytes: 0).PerAddress);
+        Assert.Equal(expected, ConnectionCounts.Of(max, memory: default).PerAddress);
 
     [Fact]
     public async Task Over_TLS_a_client_that_prefers_HTTP_2_is_served_HTTP_1_1()

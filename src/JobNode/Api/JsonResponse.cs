@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Text.Json;
 using DotNext.Buffers;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 
 namespace JobNode.Api;
 

@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using JobNode.Api.Limiting;
 using JobNode.Client.Api;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;

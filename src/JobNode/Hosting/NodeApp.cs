@@ -1,6 +1,7 @@
 using System.Net;
 using Grpc.AspNetCore.Server;
 using JobNode.Api;
+using JobNode.Api.Limiting;
 using JobNode.Api.Proxying;
 using JobNode.Forwarding;
 using JobNode.Hashing.Kernels;
@@ -64,13 +65,14 @@ internal static class NodeApp
             var certificates = kestrel.ApplicationServices.GetRequiredService<Certificates>();
             var time = kestrel.ApplicationServices.GetRequiredService<TimeProvider>();
             var logger = kestrel.ApplicationServices.GetRequiredService<ILogger<ConnectionLimits>>();
+            var memory = MemoryShares.Of(options);
             PortBinding.Listen(kestrel, options.Listen, port =>
             {
                 // An HTTP/2 connection carries 100 requests, and Kestrel buffers their bodies before any limit of ours applies.
                 port.Protocols = HttpProtocols.Http1;
                 ConnectionCounts max = options.MaxConnections is { } total
-                    ? ConnectionCounts.Of(total, MemoryShares.HeapBytes)
-                    : ConnectionCounts.DefaultFor(MemoryShares.HeapBytes, hasTls: certificates.ApiExpiry is not null);
+                    ? ConnectionCounts.Of(total, memory)
+                    : ConnectionCounts.DefaultFor(memory, hasTls: certificates.ApiExpiry is not null);
                 new ConnectionLimits(max, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Api);
                 certificates.UseOnApiPort(port);
@@ -78,7 +80,7 @@ internal static class NodeApp
             PortBinding.Listen(kestrel, options.ClusterListen, port =>
             {
                 port.Protocols = HttpProtocols.Http2;
-                var max = ConnectionCounts.Of(ConnectionCounts.Ceiling, MemoryShares.HeapBytes);
+                var max = ConnectionCounts.Of(ConnectionCounts.Ceiling, memory);
                 new ConnectionLimits(max, time, logger).UseOn(port);
                 AddFeatures(port, ListenerKind.Cluster);
                 certificates.UseOnClusterPort(port);
@@ -100,7 +102,7 @@ internal static class NodeApp
             .AddSingleton<EffectiveSettings>()
             .AddSingleton<IHostLifetime, NoopLifetime>()
             .AddSingleton<IMemoryPoolFactory<byte>>(
-                provider => new ReceiveBuffers(ReadAhead.Bytes, provider.GetRequiredService<TimeProvider>()))
+                provider => new ReceiveBuffers(MemoryShares.Of(options).ReadAhead, provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<IConnectionListenerFactory, ReadAhead>()
             .AddRuntime(clock, failureClock ?? clock)
             .AddStorage(directory)

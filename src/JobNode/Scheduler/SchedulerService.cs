@@ -56,7 +56,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
             new Dispatcher(() => settings.Current.VerifyShare, Random.Shared)
             {
                 Jobs = new() { ReadChainLength = job => jobs.Read(tables => Continuation.ChainLengthOf(tables, job)) },
-                JobAllowance = JobAllowances.TotalFor(MemoryShares.Of(options).Limit),
+                JobAllowance = JobAllowances.TotalFor(MemoryShares.Of(options)),
             },
             () => new RecheckRule(settings.Current.RecheckFrom),
             new ExpectedRunners(view.Report, raft.IsUnavailable),

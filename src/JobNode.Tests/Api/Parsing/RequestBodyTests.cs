@@ -4,7 +4,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using JobNode.Api;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Api.Parsing;
 using JobNode.Settings;
 using JobNode.Tests.Support;

@@ -1,6 +1,6 @@
 using System.IO.Pipelines;
 using JobNode.Api.Enqueuing;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Api.Parsing;
 using JobNode.Client.Api;
 using JobNode.Hashing.Messages;

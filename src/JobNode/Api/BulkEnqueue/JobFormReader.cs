@@ -1,5 +1,5 @@
 using System.Numerics;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Api.Parsing;
 using JobNode.Hashing.Messages;
 using JobNode.Settings;

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Text;
 using JobNode.Api.Enqueuing;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;

@@ -1,5 +1,5 @@
 using System.Globalization;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Queries;

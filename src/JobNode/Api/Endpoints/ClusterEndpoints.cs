@@ -1,5 +1,6 @@
 using JobNode.Api.Changes;
 using JobNode.Api.Config;
+using JobNode.Api.Limiting;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Client.Api;

@@ -1,5 +1,5 @@
 using System.Text.Json.Serialization;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Security;

@@ -1,6 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Hashing.Messages;
 
 namespace JobNode.Api.Parsing;

@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Client.Runtime;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http.Features;

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
 using System.Text;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Hashing;
 using JobNode.Settings;
 

@@ -1,7 +1,7 @@
 using DotNext.IO.Log;
 using JobNode.Api.Changes;
 using JobNode.Api.Endpoints;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Client.Api;
 using JobNode.Client.Runtime;
 using JobNode.Forwarding;

@@ -1,6 +1,6 @@
 using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Api.Parsing;
 using JobNode.Api.Sending;
 using JobNode.Client.Api;

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using JobNode.Api.Limiting;
 using JobNode.Protocol;
 using JobNode.Storage;
 

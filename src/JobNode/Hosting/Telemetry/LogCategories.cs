@@ -1,6 +1,7 @@
 using System.Collections.Frozen;
 using JobNode.Api;
 using JobNode.Api.Enqueuing;
+using JobNode.Api.Limiting;
 using JobNode.Api.Status;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;

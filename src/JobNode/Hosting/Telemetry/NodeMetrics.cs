@@ -3,7 +3,7 @@ using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Api.BulkEnqueue;
 using JobNode.Api.Enqueuing;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
 using JobNode.Hashing.Kernels;

@@ -1,3 +1,5 @@
+using JobNode.Settings;
+
 namespace JobNode.Scheduler.Runners;
 
 /// <summary>
@@ -9,7 +11,7 @@ internal static class JobAllowances
     private const int BytesPerJob = 1024;
 
     /// <summary>The jobs that the lanes may hold beyond <see cref="Pacing.JobsPerRunner"/>, by <c>--max-memory</c>.</summary>
-    public static long TotalFor(long memoryLimit) => memoryLimit / 16 / BytesPerJob;
+    public static long TotalFor(MemoryShares memory) => memory.AssignmentAllowance / BytesPerJob;
 
     public static void Divide(IReadOnlyCollection<RunnerState> runners, long total)
     {

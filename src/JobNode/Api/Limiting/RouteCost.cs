@@ -1,4 +1,4 @@
-namespace JobNode.Api;
+namespace JobNode.Api.Limiting;
 
 /// <summary>Endpoint metadata that tells a port's connection limits which routes differ from the usual.</summary>
 internal sealed class RouteCost

@@ -1,8 +1,8 @@
 using System.Buffers;
-using JobNode.Hosting;
+using JobNode.Api.Limiting;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Hosting;
+namespace JobNode.Tests.Api.Limiting;
 
 public sealed class ReceiveBuffersTests
 {

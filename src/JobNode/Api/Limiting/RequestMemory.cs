@@ -3,7 +3,7 @@ using System.IO.Pipelines;
 using JobNode.Forwarding;
 using Microsoft.AspNetCore.Http.Features;
 
-namespace JobNode.Api.Memory;
+namespace JobNode.Api.Limiting;
 
 /// <summary>
 /// What one request holds of the <see cref="MemoryAllowance"/>. The README beside this file lists what a request can hold.

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Runtime.InteropServices;
 using Microsoft.AspNetCore.Connections;
 
-namespace JobNode.Hosting;
+namespace JobNode.Api.Limiting;
 
 /// <summary>
 /// The API port's memory pool. Kestrel's default pool has 4 KiB blocks, so a 100 KB upload takes 25 reads of two system calls

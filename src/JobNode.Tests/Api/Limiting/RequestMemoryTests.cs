@@ -5,7 +5,7 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.BulkEnqueue;
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Client.Api;
 using JobNode.Forwarding;
 using JobNode.Settings;
@@ -13,7 +13,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.DependencyInjection;
 
-namespace JobNode.Tests.Api.Memory;
+namespace JobNode.Tests.Api.Limiting;
 
 /// <summary>A test stands in for the crowd, by holding the whole allowance of a node.</summary>
 public sealed class RequestMemoryTests
@@ -144,7 +144,7 @@ public sealed class RequestMemoryTests
     {
         await using ClusterUnderTest cluster = await StartAsync();
         MemoryAllowance.Share crowd = Exhaust(cluster, 0);
-        crowd.Resize(MemoryAllowance.MinCapacity - (1 << 20));
+        crowd.Resize(MemoryShares.MinRequestAllowance - (1 << 20));
         Task<HttpResponseMessage> upload = SendAsync(cluster, 0, Large["a long line"]());
         await Wait.UntilAsync(() => LoadOf(cluster, 0).Waiting == 1, "the upload waits");
 
@@ -360,7 +360,7 @@ public sealed class RequestMemoryTests
     {
         adapt ??= options => options;
         var cluster = new ClusterUnderTest(
-            nodes, adapt: (options, _) => adapt(options) with { AllowanceBytes = MemoryAllowance.MinCapacity });
+            nodes, adapt: (options, _) => adapt(options) with { AllowanceBytes = MemoryShares.MinRequestAllowance });
         await cluster.StartIdleAsync();
         string jobs = Lines(Results, at => at < Results / 2 ? $"b{at}" : "b");
         await AssertServedAsync(SendAsync(cluster, 0, Post("/jobs?iterations=1", jobs)));
@@ -371,7 +371,7 @@ public sealed class RequestMemoryTests
     private static MemoryAllowance.Share Exhaust(ClusterUnderTest cluster, int node)
     {
         MemoryAllowance.Share share = cluster.Get<MemoryAllowance>(node).CreateShare();
-        share.Resize(MemoryAllowance.MinCapacity);
+        share.Resize(MemoryShares.MinRequestAllowance);
         return share;
     }
 

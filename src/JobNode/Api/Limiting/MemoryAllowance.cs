@@ -1,6 +1,6 @@
 using JobNode.Settings;
 
-namespace JobNode.Api.Memory;
+namespace JobNode.Api.Limiting;
 
 /// <summary>
 /// The memory that all requests of a node may hold together. It is a weighted semaphore that serves the oldest request first.
@@ -16,9 +16,6 @@ namespace JobNode.Api.Memory;
 /// </remarks>
 internal sealed class MemoryAllowance(long capacity)
 {
-    /// <summary>The longest line of a bulk enqueue is the largest request.</summary>
-    public const int MinCapacity = 16 << 20;
-
     /// <summary>Guards the fields below, and those of every share. Nothing is called under it.</summary>
     private readonly Lock _lock = new();
 
@@ -43,10 +40,8 @@ internal sealed class MemoryAllowance(long capacity)
         }
     }
 
-    /// <summary>By default, the queue leaves over a quarter of the heap. Requests get an eighth, and connections the rest.
-    /// </summary>
     public static MemoryAllowance Of(NodeOptions options) =>
-        new(options.AllowanceBytes ?? Math.Max(MemoryShares.HeapBytes / 8, MinCapacity));
+        new(options.AllowanceBytes ?? MemoryShares.Of(options).RequestAllowance);
 
     /// <param name="isAnswer">Uploads leave an eighth to answers, so that a few slow ones cannot block lists and pulls.</param>
     public Share CreateShare(bool isAnswer = false) => new(this, isAnswer);

@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.Primitives;
 
-namespace JobNode.Api;
+namespace JobNode.Api.Limiting;
 
 /// <summary>
 /// Limits a request's URL and headers. Kestrel would refuse them with an empty response, so its own limits are much higher, and

@@ -2,7 +2,7 @@ using JobNode.Platform;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Connections.Features;
 
-namespace JobNode.Api.Memory;
+namespace JobNode.Api.Limiting;
 
 /// <summary>Kestrel limits only the average rate, so a client that reads nothing could hold a megabyte for an hour.</summary>
 internal static class StalledReaders

@@ -1,8 +1,9 @@
 using System.Net;
 using JobNode.Api;
+using JobNode.Api.Limiting;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Api.Limiting;
 
 public sealed class RequestLimitsTests(OneNode node) : IClassFixture<OneNode>
 {

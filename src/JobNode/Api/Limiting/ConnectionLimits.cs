@@ -1,11 +1,10 @@
 using System.Net;
-using JobNode.Api;
 using JobNode.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 
-namespace JobNode.Hosting;
+namespace JobNode.Api.Limiting;
 
 /// <summary>
 /// Enforces a port's <see cref="ConnectionCounts"/>. A connection over a limit is still served for a few seconds, so that it gets

@@ -1,7 +1,7 @@
-using JobNode.Api.Memory;
+using JobNode.Api.Limiting;
 using JobNode.Tests.Support;
 
-namespace JobNode.Tests.Api.Memory;
+namespace JobNode.Tests.Api.Limiting;
 
 public sealed class MemoryAllowanceTests
 {
