@@ -1,14 +1,10 @@
 using System.CommandLine;
-using System.Text;
-using System.Text.Json;
-using System.Text.Unicode;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Client;
 using JobNode.Client.Api;
-using JobNode.Client.Http;
 using JobNode.Client.Runtime;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
@@ -21,7 +17,6 @@ using Spectre.Console;
 namespace JobNode.Cli.Files;
 
 /// <summary><c>jobnode enqueue</c>: submits files as jobs, recursing into directories, and prints their IDs or results.</summary>
-/// <remarks>Results come with the jobs or are read by ID, so other jobs in the batch never show up.</remarks>
 internal sealed class EnqueueVerb(
     ParseResult parsed, ApiClient api, JobOptions options, InputFiles inputs, ProofSaver proofs, bool waits)
 {
@@ -30,33 +25,11 @@ internal sealed class EnqueueVerb(
 
     private readonly FileRun _run = new(parsed, api, options, inputs, wantsResults: waits);
 
-    /// <summary>A message for each job without a result, and for each other reason why the list is incomplete.</summary>
+    /// <summary>A message for each reason why the list is incomplete.</summary>
     private readonly List<string> _failures = [];
-
-    /// <summary>The results whose proofs are on disk.</summary>
-    private readonly HashSet<string> _proved = [];
-
-    /// <summary>The failure or interruption that ended the command early.</summary>
-    private Exception? _fatal;
 
     /// <summary>The node's summary of the run. It is null unless the run has finished its part of a batch.</summary>
     private RunView? _finished;
-
-    /// <summary>Prints results while the last request is in flight, and returns how many files it has dealt with.</summary>
-    private Task<int> _printing = Task.FromResult(0);
-
-    private bool _hasLostReader;
-
-    /// <summary>Whether repeating the command finds the same jobs.</summary>
-    private bool IsRepeatable => options is { Key: null, IsAgain: false } && !inputs.Files.Exists(file => file.IsStream);
-
-    /// <summary>The files that are in the cluster.</summary>
-    private IEnumerable<(InputFile File, SentJob Job)> Sent => inputs.Files.Zip(_run.Jobs).Where(file => file.Second.Exists);
-
-    /// <summary>The results that came with their jobs.</summary>
-    private IEnumerable<ProvedResult> KnownResults => _run.Jobs
-        .Where(job => job.Result is not null)
-        .Select(job => ToProved($"{job.Id}", options.Function.Format(job.Result!.Value)));
 
     private JobSelection Batch =>
         new() { Batch = options.Batch, Client = _finished?.Client, Connection = ConnectionFlags.Repeat(parsed) };
@@ -166,18 +139,20 @@ internal sealed class EnqueueVerb(
         }
 
         int total = inputs.Files.Count + inputs.Errors.Count + inputs.Special.Count;
-        RunSummary summary = await parsed.WithProgressAsync(
+        (Exception? fatal, IReadOnlyList<string> unprinted, bool hasLostReader) = await parsed.WithProgressAsync(
             $"Sending {HumanFormat.Count(inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));
+        _failures.AddRange(unprinted);
+        var summary = RunSummary.Of(_run.Jobs, _finished?.Superseded ?? 0);
         int sent = summary.Files;
         WriteFileNotices();
         WriteRunNotices(summary);
         JobView? last = null;
-        if (!waits && _fatal is null && sent > 0)
+        if (!waits && fatal is null && sent > 0)
         {
             last = await TryReadAsync(Array.FindLast(_run.Jobs, job => job.Exists).Id, cancellation);
         }
 
-        WriteSummary(summary, last, total);
+        WriteSummary(summary, last, total, hasFailed: fatal is not null || _failures.Count > 0);
         if (last is { Paused: true })
         {
             // A paused batch or client holds new jobs too, so the last job stands for all.
@@ -187,17 +162,17 @@ internal sealed class EnqueueVerb(
         }
 
         bool isWhole = inputs.Errors.Count + _failures.Count == 0;
-        if (pulls && _fatal is null && isWhole && !_hasLostReader)
+        if (pulls && fatal is null && isWhole && !hasLostReader)
         {
             await PullAsync(cancellation);
         }
 
-        if (_fatal is null && isWhole && inputs.Special.Count == 0)
+        if (fatal is null && isWhole && inputs.Special.Count == 0)
         {
             return 0;
         }
 
-        string advice = Advise(sent, total);
+        string advice = Advise(sent, total, hasEndedEarly: fatal is not null);
         if (options.Replaces && inputs.Errors.Count > 0)
         {
             advice += " Nothing was replaced.";
@@ -208,12 +183,12 @@ internal sealed class EnqueueVerb(
             advice += " Nothing was pulled.";
         }
 
-        if (_fatal is { IsCommandFailure: true } failure)
+        if (fatal is { IsCommandFailure: true } failure)
         {
             throw new CliException(failure.Code, $"{failure.Explanation} {advice}".TrimEnd());
         }
 
-        if (_fatal is not null)
+        if (fatal is not null)
         {
             throw new CliException(ExitCode.Interrupted, $"interrupted. {advice}".TrimEnd());
         }
@@ -228,8 +203,9 @@ internal sealed class EnqueueVerb(
 
     private async Task PullAsync(CancellationToken cancellation)
     {
-        await ResultsVerb.PullAsync(parsed, api, Sent.Select(file => file.Job.Id.ToString()), cancellation);
-        proofs.WarnOfExpiry(Sent.Take(1).Select(file => ToProved($"{file.Job.Id}", result: "")), Batch);
+        await ResultsVerb.PullAsync(parsed, api, _run.Sent.Select(file => file.Job.Id.ToString()), cancellation);
+        proofs.WarnOfExpiry(
+            _run.Sent.Take(1).Select(file => new ProvedResult($"{file.Job.Id}", "", options.Iterations, options.HasProof)), Batch);
 
         // Only a run reports this count, and a cluster without runs has no superseded jobs.
         if (_finished?.Superseded is not null)
@@ -239,7 +215,7 @@ internal sealed class EnqueueVerb(
     }
 
     /// <summary>Says how far the command got, and what would finish it.</summary>
-    private string Advise(int sent, int total)
+    private string Advise(int sent, int total, bool hasEndedEarly)
     {
         if (sent == 0)
         {
@@ -248,7 +224,7 @@ internal sealed class EnqueueVerb(
 
         bool isBatchUnfinished = options.Batch is not null && _finished is null;
         string count = $"{sent} of {total} files {(sent == 1 ? "is" : "are")} in the cluster";
-        if (sent < total && _fatal is not null)
+        if (sent < total && hasEndedEarly)
         {
             return $"{count}; repeat the command to send the rest.";
         }
@@ -259,7 +235,7 @@ internal sealed class EnqueueVerb(
                 + "Repeat the command once the others can be read, or with --exclude NAME to leave them out.";
         }
 
-        if (_fatal is null)
+        if (!hasEndedEarly)
         {
             return "";
         }
@@ -269,62 +245,36 @@ internal sealed class EnqueueVerb(
             return isBatchUnfinished ? "Repeat the command to finish the batch." : "";
         }
 
-        if (IsRepeatable)
+        if (_run.IsRepeatable)
         {
             return "The work continues in the cluster; repeat the command to get the results.";
         }
 
         return "The work continues in the cluster. To get the results, run: "
-            + $"jobnode wait {(sent == 1 ? Sent.First().Job.Id : "ID...")}{ConnectionFlags.Repeat(parsed)}";
+            + $"jobnode wait {(sent == 1 ? _run.Sent.First().Job.Id : "ID...")}{ConnectionFlags.Repeat(parsed)}";
     }
 
-    private async Task<RunSummary> SendAndPrintAsync(ProgressTask bar, CancellationToken cancellation)
+    private async Task<PrintOutcome> SendAndPrintAsync(ProgressTask bar, CancellationToken cancellation)
     {
+        var printer = new ResultPrinter(parsed, api, options, inputs, _run, proofs, waits);
+        Exception? fatal = null;
         try
         {
-            await SendAsync(bar, cancellation);
-            await TrySaveProofsAsync(KnownResults, cancellation);
+            await SendAsync(bar, printer, cancellation);
         }
         catch (Exception error) when (error.IsCommandFailure || error is OperationCanceledException)
         {
-            _fatal = error;
+            fatal = error;
         }
 
-        try
-        {
-            // On a terminal, the batch's name says more than a screen of IDs.
-            bool isQuiet = !waits && !parsed.AsJson && options.Batch is not null && Terminal.IsTerminal(parsed.Out);
-            if (!isQuiet)
-            {
-                await PrintAsync(bar, cancellation);
-            }
-
-            if (waits && options.Iterations > 1 && _fatal is null)
-            {
-                await CheckForSuspectResultsAsync(cancellation);
-            }
-        }
-        catch (IOException error) when (!StandardOutput.IsBrokenPipe(error))
-        {
-            if (_fatal is null)
-            {
-                string jobs = IsRepeatable ? "" : $" The jobs are: {string.Join(' ', Sent.Select(file => file.Job.Id))}.";
-                _fatal = new CliException($"the output could not be written: {error.Message.TrimEnd('.')}.{jobs}");
-            }
-        }
-        catch (IOException)
-        {
-            _hasLostReader = true;
-        }
-
-        return RunSummary.Of(_run.Jobs, _finished?.Superseded ?? 0);
+        return await printer.FinishAsync(bar, fatal, cancellation);
     }
 
-    private async Task SendAsync(ProgressTask bar, CancellationToken cancellation)
+    private async Task SendAsync(ProgressTask bar, ResultPrinter printer, CancellationToken cancellation)
     {
         try
         {
-            _finished = await _run.SendAsync(bar, StartPrinting, cancellation);
+            _finished = await _run.SendAsync(bar, printer.Start, cancellation);
         }
         catch (JobNodeException failure) when (failure.Problem is { Type: "/problems/run-incomplete" } problem)
         {
@@ -341,7 +291,8 @@ internal sealed class EnqueueVerb(
     /// <summary>Names the files that continue their cancelled jobs. With --wait, this must not wait for the results.</summary>
     private void WriteContinuations()
     {
-        if (!options.HasProof || Sent.Where(file => file.Job.ContinuedFrom > 0).ToArray() is not [var first, .. var others])
+        if (!options.HasProof
+            || _run.Sent.Where(file => file.Job.ContinuedFrom > 0).ToArray() is not [var first, .. var others])
         {
             return;
         }
@@ -350,9 +301,6 @@ internal sealed class EnqueueVerb(
         parsed.WriteNotice($"{first.File.Name} continues its cancelled job from iteration {first.Job.ContinuedFrom}{more}. "
             + "Use --again to start from zero.");
     }
-
-    /// <summary>Prints on a thread of its own, since a slow reader must not hold up the run.</summary>
-    private void StartPrinting(int files) => _printing = DedicatedThread.RunAsync(() => PrintKnownResults(0, files));
 
     /// <summary>Fails if the job that --idempotency-key has found will never have a result.</summary>
     private async Task RejectIfCancelledAsync(JobId id, CancellationToken cancellation)
@@ -364,193 +312,6 @@ internal sealed class EnqueueVerb(
             _failures.Clear();
             throw new CliException($"job {id} with this key was cancelled: send it with another --idempotency-key.");
         }
-    }
-
-    /// <summary>Prints the sums of a range of files, up to the first whose result did not come with its job.</summary>
-    /// <remarks>It prints none if their proofs must be saved first.</remarks>
-    /// <returns>The index of that file, or the end of the range.</returns>
-    private int PrintKnownResults(int next, int end)
-    {
-        if (parsed.AsJson || proofs.IsEnabled)
-        {
-            return next;
-        }
-
-        var output = new SumWriter(parsed);
-        while (next < end && _run.Jobs[next].Result is { } digest)
-        {
-            output.Add(digest.Bytes[..options.Function.DigestBytes], inputs.Files[next].Path);
-            if (output.IsFull)
-            {
-                output.Flush();
-            }
-
-            next++;
-        }
-
-        output.Flush();
-        return next;
-    }
-
-    /// <summary>Prints a line per file, in order. With --wait, each line waits for its result.</summary>
-    private async Task PrintAsync(ProgressTask bar, CancellationToken cancellation)
-    {
-        int printed = PrintKnownResults(await _printing, _run.Jobs.Length);
-        if (printed == _run.Jobs.Length)
-        {
-            return;
-        }
-
-        JobPoller waiter = CreatePoller(bar, cancellation);
-        var output = new SumWriter(parsed);
-        bool asJson = parsed.AsJson;
-        bool isTerminal = Terminal.IsTerminal(parsed.Out);
-
-        // After an interruption, IDs stand in for the missing results, unless they would only spoil a list of checksums.
-        bool printsIds = !waits || !IsRepeatable || inputs.Files.Count == 1;
-        int polledJobs = 0;
-        foreach ((InputFile file, SentJob job) in inputs.Files.Zip(_run.Jobs).Skip(printed).Where(file => file.Second.Exists))
-        {
-            bool isPolled = waits && job.Result is null;
-            int index = polledJobs;
-            if (isPolled)
-            {
-                polledJobs++;
-            }
-
-            bool mustWait = isPolled && waiter.ResultOf(index) is null;
-            if (output.IsFull || mustWait)
-            {
-                output.Flush();
-            }
-
-            string? result = job.Result is { } known ? options.Function.Format(known) : null;
-            try
-            {
-                // After a failure, only the results that have already been read are taken.
-                if (isPolled && (_fatal is null || !mustWait))
-                {
-                    result = (await waiter.WaitAsync(index, cancellation)).Result;
-                }
-            }
-            catch (Exception failure) when (failure.IsCommandFailure && failure != _fatal)
-            {
-                _failures.Add($"{file.Name}: {failure.Explanation}");
-                continue;
-            }
-            catch (Exception error) when (error is OperationCanceledException || error == _fatal)
-            {
-                _fatal = error;
-            }
-
-            if (proofs.IsEnabled && result is not null && !await HasProofAsync(file, ToProved($"{job.Id}", result), cancellation))
-            {
-                continue;
-            }
-
-            if (asJson)
-            {
-                output.AddLine(ToJson(file, job, result));
-            }
-            else if (result is not null)
-            {
-                output.Add(result, file.Path);
-            }
-            else if (printsIds)
-            {
-                // Piped output has only the ID; a terminal also shows the file name.
-                output.AddLine(isTerminal ? $"{job.Id}\t{Printable.Of(file.Name)}" : $"{job.Id}");
-            }
-        }
-
-        output.Flush();
-    }
-
-    /// <summary>Fails the list if it has a result from before a quarantine. Without any, that takes one request.</summary>
-    private async Task CheckForSuspectResultsAsync(CancellationToken cancellation)
-    {
-        RetryPolicy retries = Retries.ForWait(parsed);
-        try
-        {
-            foreach (JobId[] ids in Sent.Select(file => file.Job.Id).Chunk(JobPoller.PageSize))
-            {
-                string path = $"/results?id={string.Join(',', ids)}";
-                ResultPage page =
-                    await retries.RunAsync(() => api.GetAsync(path, ApiJson.Default.ResultPage, cancellation), cancellation);
-                if (page.Suspect is not null)
-                {
-                    _failures.Add($"the list is incomplete. {page.Suspect}");
-                }
-
-                if (page.Suspect is not null || page.Quarantined == 0)
-                {
-                    return;
-                }
-            }
-        }
-        catch (Exception error) when (error.IsCommandFailure || error is OperationCanceledException)
-        {
-            _fatal = error;
-        }
-    }
-
-    private JobPoller CreatePoller(ProgressTask bar, CancellationToken cancellation)
-    {
-        IEnumerable<SentJob> unfinished = waits ? _run.Jobs.Where(job => job is { Exists: true, Result: null }) : [];
-        return new JobPoller(parsed, api, [.. unfinished.Select(job => job.Id.ToString())], bar, timeout: null)
-        {
-            OthersCompleted = _run.Jobs.Count(job => job.Result is not null),
-
-            // A job may expire while an earlier line is still waiting.
-            OnResults = async results =>
-            {
-                if (!await TrySaveProofsAsync(results.Select(job => ToProved(job.Id, job.Result!)), cancellation))
-                {
-                    throw _fatal!;
-                }
-            },
-        };
-    }
-
-    private ProvedResult ToProved(string id, string result) => new(id, result, options.Iterations, options.HasProof);
-
-    /// <returns>False after a failure that ends the command. An expired proof is none.</returns>
-    private async Task<bool> TrySaveProofsAsync(IEnumerable<ProvedResult> results, CancellationToken cancellation)
-    {
-        if (!proofs.IsEnabled)
-        {
-            return true;
-        }
-
-        try
-        {
-            ProvedResult[] unsaved = [.. results.Where(job => !_proved.Contains(job.Result))];
-            HashSet<ProvedResult> expired = await proofs.SaveUnexpiredAsync(unsaved, cancellation);
-            _proved.UnionWith(unsaved.Except(expired).Select(job => job.Result));
-            return true;
-        }
-        catch (Exception error) when (error.IsCommandFailure || error is OperationCanceledException)
-        {
-            _fatal ??= error;
-            return false;
-        }
-    }
-
-    /// <summary>Whether a result's line may be printed. One that was read in a round that failed gets its proof now.</summary>
-    private async Task<bool> HasProofAsync(InputFile file, ProvedResult job, CancellationToken cancellation)
-    {
-        if (_fatal is null && await TrySaveProofsAsync([job], cancellation) && !_proved.Contains(job.Result))
-        {
-            _failures.Add($"{file.Name}: {job.ExpiryMessage} Repeat the command to compute it again.");
-        }
-
-        return _proved.Contains(job.Result);
-    }
-
-    private static string ToJson(InputFile file, SentJob job, string? result)
-    {
-        string path = Utf8.IsValid(file.Path) ? Encoding.UTF8.GetString(file.Path) : file.Name;
-        return JsonSerializer.Serialize(new SentFile(path, $"{job.Id}", !job.IsReplay, result), CliJson.Default.SentFile);
     }
 
     /// <summary>Says what was not sent, or not as it was given.</summary>
@@ -576,7 +337,7 @@ internal sealed class EnqueueVerb(
     private void WriteRunNotices(RunSummary summary)
     {
         IEnumerable<(InputFile File, SentJob Job)> unlisted =
-            Sent.Where(file => file.Job.Warning is not null).Take(summary.Unlisted);
+            _run.Sent.Where(file => file.Job.Warning is not null).Take(summary.Unlisted);
         foreach (IGrouping<string?, string> names in unlisted.GroupBy(file => file.Job.Warning, file => file.File.Name))
         {
             int others = names.Count() - 1;
@@ -609,7 +370,8 @@ internal sealed class EnqueueVerb(
     /// <param name="summary">The counts.</param>
     /// <param name="last">The last job, for its estimate; null if it was not read.</param>
     /// <param name="total">The number of files that should be in the cluster.</param>
-    private void WriteSummary(RunSummary summary, JobView? last, int total)
+    /// <param name="hasFailed">Whether the command ends with an error.</param>
+    private void WriteSummary(RunSummary summary, JobView? last, int total, bool hasFailed)
     {
         if (_finished is null)
         {
@@ -622,7 +384,7 @@ internal sealed class EnqueueVerb(
             return;
         }
 
-        bool hasNextStep = !waits && !parsed.AsJson && _fatal is null && _failures.Count == 0 && summary.Files == total;
+        bool hasNextStep = !waits && !parsed.AsJson && !hasFailed && summary.Files == total;
         if (hasNextStep)
         {
             string estimate = last?.EtaSeconds is { } left ? $"; {HumanFormat.Estimate(left)} to go" : "";
@@ -630,7 +392,7 @@ internal sealed class EnqueueVerb(
             // The cluster has only the end of a long path, so 'results' would fail.
             string next = !inputs.Files.Exists(file => StoredName.IsTooLong(file.Path))
                 ? $"run: jobnode wait{Batch.AsFlags} && jobnode results{Batch.AsFlags}"
-                : IsRepeatable ? "repeat this command with --wait." : "give these IDs to 'jobnode wait'.";
+                : _run.IsRepeatable ? "repeat this command with --wait." : "give these IDs to 'jobnode wait'.";
             parsed.WriteNotice($"{summary}{estimate}. To get the results, {next}");
         }
         else if (summary.IsRepeat)

@@ -41,6 +41,12 @@ internal sealed class FileRun(ParseResult parsed, ApiClient api, JobOptions opti
     /// <summary>The job of each input file. Still valid if sending fails.</summary>
     public SentJob[] Jobs { get; } = new SentJob[inputs.Files.Count];
 
+    /// <summary>The files that are in the cluster.</summary>
+    public IEnumerable<(InputFile File, SentJob Job)> Sent => inputs.Files.Zip(Jobs).Where(file => file.Second.Exists);
+
+    /// <summary>Whether repeating the command finds the same jobs.</summary>
+    public bool IsRepeatable => options is { Key: null, IsAgain: false } && !inputs.Files.Exists(file => file.IsStream);
+
     /// <param name="bar">Shows the progress.</param>
     /// <param name="onLastRequest">Receives the number of leading <see cref="Jobs"/> that no longer change.</param>
     /// <param name="cancellation">Ends the command.</param>
