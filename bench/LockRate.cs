@@ -56,15 +56,8 @@ internal static class LockRate
         string secret = Path.Combine(directory, "secret");
         await File.WriteAllTextAsync(secret, "secret");
         string[] flags = [$"--for={seconds}s", "--cluster", $"--progress-file={secret}.progress", $"--node={cluster.Api(0)}"];
-        var start = new ProcessStartInfo(binary, ["lock", secret, .. flags])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
         var clock = Stopwatch.StartNew();
-        using Process command = Process.Start(start)!;
-        string[] output = await Task.WhenAll(command.StandardOutput.ReadToEndAsync(), command.StandardError.ReadToEndAsync());
-        await command.WaitForExitAsync();
-        return command.ExitCode == 0 ? clock.Elapsed.TotalSeconds : throw new InvalidOperationException(output[1]);
+        await Subprocess.RunAsync(binary, ["lock", secret, .. flags]);
+        return clock.Elapsed.TotalSeconds;
     }
 }

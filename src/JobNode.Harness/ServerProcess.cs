@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Harness;
 
@@ -25,9 +26,14 @@ internal sealed partial class ServerProcess
     {
         Directory.CreateDirectory(directory);
         LogPath = Path.Combine(directory, "output.log");
-        var startInfo = new ProcessStartInfo("sh", ["-c", "exec \"$@\" >>\"$0\" 2>&1 </dev/null", LogPath, .. command])
+        using var log = new FileStream(LogPath, FileMode.Append, FileAccess.Write, FileShare.ReadWrite);
+        using SafeFileHandle input = File.OpenNullHandle();
+        var startInfo = new ProcessStartInfo(command.First(), command.Skip(1))
         {
             WorkingDirectory = directory,
+            StandardInputHandle = input,
+            StandardOutputHandle = log.SafeFileHandle,
+            StandardErrorHandle = log.SafeFileHandle,
         };
         foreach ((string name, string value) in variables ?? new Dictionary<string, string>())
         {

@@ -34,18 +34,22 @@ internal sealed record Subprocess(int Code, string Output, string Errors)
         }
 
         using Process process = Process.Start(start)!;
-        Task<string> output = process.StandardOutput.ReadToEndAsync();
-        Task<string> errors = process.StandardError.ReadToEndAsync();
         try
         {
-            await Task.WhenAll(process.WaitForExitAsync(), output, errors).WaitAsync(timeout ?? Timeout.InfiniteTimeSpan);
+            return await ReadAsync().WaitAsync(timeout ?? Timeout.InfiniteTimeSpan);
         }
         catch (TimeoutException)
         {
+            // Process.RunAndCaptureTextAsync would leave the children running.
             process.Kill(entireProcessTree: true);
             throw;
         }
 
-        return new Subprocess(process.ExitCode, await output, await errors);
+        async Task<Subprocess> ReadAsync()
+        {
+            (string output, string errors) = await process.ReadAllTextAsync();
+            await process.WaitForExitAsync();
+            return new Subprocess(process.ExitCode, output, errors);
+        }
     }
 }

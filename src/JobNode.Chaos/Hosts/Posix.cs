@@ -48,18 +48,10 @@ internal static partial class Posix
     /// <exception cref="IOException">The tool failed; the message includes its standard error.</exception>
     public static string Run(string program, params string[] arguments)
     {
-        using Process process = Process.Start(new ProcessStartInfo(program, arguments)
-        {
-            UseShellExecute = false,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
-        Task<string> error = process.StandardError.ReadToEndAsync();
-        string output = process.StandardOutput.ReadToEnd();
-        process.WaitForExit();
-        return process.ExitCode == 0
-            ? output
-            : throw new IOException($"{program} {string.Join(' ', arguments)}: {error.Result.Trim()}");
+        ProcessTextOutput run = Process.RunAndCaptureText(program, arguments);
+        return run.ExitStatus.ExitCode == 0
+            ? run.StandardOutput
+            : throw new IOException($"{program} {string.Join(' ', arguments)}: {run.StandardError.Trim()}");
     }
 
     [LibraryImport("libc", EntryPoint = "kill")]
