@@ -32,7 +32,7 @@ internal sealed class ShortJobOverflow
     /// </summary>
     public static double CountAhead(IReadOnlyCollection<RunnerState> runners, HashFunction function)
     {
-        double? slowest = LanesOf(runners, function, isSlow: true).Min(lanes => (double?)lanes.Speed.LaneRate);
+        double? slowest = LanesOf(runners, function, ofOverflow: true).Min(lanes => (double?)lanes.Speed.LaneRate);
         return slowest > 0 ? FastRateOf(runners, function) / slowest.Value : 0;
     }
 
@@ -44,7 +44,7 @@ internal sealed class ShortJobOverflow
             return;
         }
 
-        var free = new PriorityQueue<RunnerLanes, double>(LanesOf(runners, shares.Function, isSlow: true)
+        var free = new PriorityQueue<RunnerLanes, double>(LanesOf(runners, shares.Function, ofOverflow: true)
             .Where(lanes => lanes.HasRoom(isShort: true))
             .Select(lanes => (lanes, lanes.SecondsToFinishShort(first))));
         if (free.Count == 0)
@@ -77,12 +77,13 @@ internal sealed class ShortJobOverflow
 
     private static (int, long) TurnOf(ClientQueues client) => (-(client.FirstFor(LaneKind.Fast)?.Rank ?? 0), client.ServedUntil);
 
-    private static IEnumerable<RunnerLanes> LanesOf(IEnumerable<RunnerState> runners, HashFunction function, bool isSlow) =>
+    private static IEnumerable<RunnerLanes> LanesOf(
+        IEnumerable<RunnerState> runners, HashFunction function, bool ofOverflow) =>
         runners.Where(runner => runner.AcceptsJobs).Select(runner => runner.LanesOf(function))
-            .Where(lanes => lanes.TakesOnlyOverflow == isSlow);
+            .Where(lanes => lanes.TakesOnlyOverflow == ofOverflow);
 
     private static double FastRateOf(IEnumerable<RunnerState> runners, HashFunction function) =>
-        LanesOf(runners, function, isSlow: false).Sum(lanes => lanes.Speed.FullRate);
+        LanesOf(runners, function, ofOverflow: false).Sum(lanes => lanes.Speed.FullRate);
 
     /// <summary>Returns the last job of the highest priority whose last job is better off in these lanes, or null.</summary>
     private DispatchedJob? FindJob(ClientQueues client, double backlog, RunnerLanes lanes)

@@ -91,7 +91,7 @@ internal sealed partial class DeviceService(
         for (TimeSpan delay = FirstRetryDelay; ; delay = Lengthen(delay))
         {
             long openedAt = time.GetTimestamp();
-            slot.Problem = await ComputeAsync(slot, token);
+            slot.Problem = await OpenAndComputeAsync(slot, token);
             if (time.GetElapsedTime(openedAt) > MaxRetryDelay)
             {
                 delay = FirstRetryDelay;
@@ -102,7 +102,7 @@ internal sealed partial class DeviceService(
     }
 
     /// <returns>The problem that has ended or prevented the work.</returns>
-    private async Task<string> ComputeAsync(DeviceSlot slot, CancellationToken token)
+    private async Task<string> OpenAndComputeAsync(DeviceSlot slot, CancellationToken token)
     {
         using GpuPool pool = CreatePool(GpuChoice.Of(slot.Number), token);
         GpuInfo? info = await DedicatedThread.RunAsync(() => pool.Devices.ElementAtOrDefault(slot.Number));

@@ -47,8 +47,8 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     public static EtaSnapshot Create(
         DispatcherSnapshot state, Backlog backlog, TimeSpan at, EtaSnapshot? last, double overhead = 0)
     {
-        Member[] devices = [.. state.Nodes.Where(node => node.AvoidsRechecks)];
-        Member[] threads = [.. state.Nodes.Where(node => !node.AvoidsRechecks)];
+        Member[] devices = [.. state.Nodes.Where(node => node.TurnSeconds > 0)];
+        Member[] threads = [.. state.Nodes.Where(node => node.TurnSeconds == 0)];
         ClusterThroughput[] throughputs = [.. HashFunction.All.Select(function => new ClusterThroughput(threads, function))];
         double[] shortJobsPerSecond = Array.ConvertAll(throughputs, Simulate);
         double[] speeds = TimeSharing.Apply(backlog.Groups, state.Nodes.Sum(node => node.Threads), state.Narrowings);

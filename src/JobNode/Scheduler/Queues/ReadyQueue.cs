@@ -43,15 +43,8 @@ internal sealed class ReadyQueue(ClientQueues queues, int priority, Queue<ReadyQ
     public DispatchedJob? Last => _ready.FindLast(_ => true);
 
     /// <summary>The lowest-ranked ready job that can be unloaded without losing state, or null.</summary>
-    public DispatchedJob? LastUnstarted
-    {
-        get
-        {
-            DispatchedJob? plain = _ready.FindLast(job => job.IsUnstarted);
-            DispatchedJob? rechecked = _rechecked.FindLast(job => job.IsUnstarted);
-            return SortedJobs.Earlier(plain, rechecked) == plain ? rechecked ?? plain : plain ?? rechecked;
-        }
-    }
+    public DispatchedJob? LastUnstarted =>
+        SortedJobs.Later(_ready.FindLast(job => job.IsUnstarted), _rechecked.FindLast(job => job.IsUnstarted));
 
     /// <summary>The next job for a lane of this kind, or null.</summary>
     public DispatchedJob? FirstFor(LaneKind kind)

@@ -24,6 +24,10 @@ internal sealed class SortedJobs
     public static DispatchedJob? Earlier(DispatchedJob? one, DispatchedJob? other) =>
         other is not null && (one is null || Compare(other, one) < 0) ? other : one;
 
+    /// <summary>Returns the job that runs last, or null if both are.</summary>
+    public static DispatchedJob? Later(DispatchedJob? one, DispatchedJob? other) =>
+        other is not null && (one is null || Compare(other, one) > 0) ? other : one;
+
     public DispatchedJob? FindLast(Func<DispatchedJob, bool> isMatch)
     {
         LinkedListNode<DispatchedJob>? node = _list.Last;
@@ -38,7 +42,7 @@ internal sealed class SortedJobs
             other = _tree.Reverse().FirstOrDefault(isMatch);
         }
 
-        return other is not null && (node is null || Compare(other, node.Value) > 0) ? other : node?.Value;
+        return Later(node?.Value, other);
     }
 
     public void Add(DispatchedJob job)

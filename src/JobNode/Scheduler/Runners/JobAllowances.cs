@@ -1,3 +1,4 @@
+using JobNode.Hashing;
 using JobNode.Settings;
 
 namespace JobNode.Scheduler.Runners;
@@ -29,5 +30,5 @@ internal static class JobAllowances
         .Where(runner => runner.Allowance < runner.WantedAllowance && runner.JobCount + runner.Unacked >= 0.9 * runner.MaxJobs)
         .Sum(runner => Math.Max(0, runner.Member.Lanes - runner.JobCount));
 
-    private static double LaneRateOf(RunnerState runner) => runner.Member.FullRate / Math.Max(1, runner.Member.Lanes);
+    private static double LaneRateOf(RunnerState runner) => runner.LanesOf(HashFunction.Baseline).Speed.LaneRate;
 }
