@@ -54,6 +54,26 @@ public sealed class KernelCalibrationTests
         Assert.Equal(all.Where(kernel => kernel.Lanes <= best), KernelCalibration.SelectForChains(all));
     }
 
+    /// <summary>The neighbour gets the cycles that one register leaves free, so all widths measure alike.</summary>
+    [Theory]
+    [InlineData(0x68747541, 0x00b00f21, "4 8 16 17", 8, 16)] // Zen 5
+    [InlineData(0x68747541, 0x00b00f21, "8 16 32", 16, 32)] // Zen 5, SHA-256
+    [InlineData(0x68747541, 0x00b00f21, "4 5", 4, 4)] // Zen 5, AVX2
+    [InlineData(0x68747541, 0x00a10f11, "4 8 16 17", 8, 8)] // Zen 4
+    [InlineData(0x756e6547, 0x00050654, "4 8 16 17", 8, 8)] // Skylake
+    public void A_neighbour_does_not_narrow_a_core_that_needs_two_registers(
+        int vendor, int signature, string widths, int register, int best)
+    {
+        LaneKernel[] disturbed =
+        [
+            .. widths.Split(' ').Select(int.Parse).Select(
+                lanes => new LaneKernel(HashFunction.Sha512, lanes, Math.Min(lanes, register), 0) { SecondsPerStep = lanes }),
+        ];
+        int minRegisters = KernelCalibration.MinRegistersOf((leaf, _) => leaf == 0 ? (0, vendor, 0, 0) : (signature, 0, 0, 0));
+
+        Assert.Equal(best, KernelCalibration.SelectForChains(disturbed, minRegisters)[^1].Lanes);
+    }
+
     [Fact]
     public void Outliers_are_excluded() =>
         Assert.Equal(110, KernelCalibration.Estimate([100, 120, 40_000, 100, 9_000, 120, 110]));

@@ -1,3 +1,5 @@
+using System.Runtime.Intrinsics.X86;
+
 namespace JobNode.Hashing.Kernels;
 
 /// <summary>Ranks kernels by speed within a few milliseconds, even on a noisy machine.</summary>
@@ -34,6 +36,8 @@ internal static class KernelCalibration
 
     /// <summary>Twice the lanes make every chain about half as fast, so they must raise the throughput by this factor.</summary>
     private const double MinGainPerDoubling = 1.1;
+
+    public static int MinRegisters { get; } = X86Base.IsSupported ? MinRegistersOf(X86Base.CpuId) : 1;
 
     /// <summary>Sets <see cref="Kernel.SecondsPerStep"/>.</summary>
     public static void Measure(
@@ -102,12 +106,29 @@ internal static class KernelCalibration
     /// Like <see cref="SelectFastest"/>, but one full register is the best width unless another is clearly faster. Half a
     /// register can measure as fast, and then loses a third as soon as the core's other hyperthread is busy.
     /// </summary>
-    public static LaneKernel[] SelectForChains(IReadOnlyList<LaneKernel> kernels)
+    /// <param name="kernels">The calibrated kernels of one path.</param>
+    /// <param name="minRegisters">See <see cref="MinRegistersOf"/>. It is ignored if no kernel is that wide.</param>
+    public static LaneKernel[] SelectForChains(IReadOnlyList<LaneKernel> kernels, int minRegisters = 1)
     {
-        double register = kernels.Max(kernel => kernel.VectorLanes);
-        return SelectUpToBest(
-            kernels,
-            kernel => kernel.IterationsPerSecond / Math.Pow(MinGainPerDoubling, Math.Abs(Math.Log2(kernel.Lanes / register))));
+        int register = kernels.Max(kernel => kernel.VectorLanes);
+        int minLanes = minRegisters > 1 && kernels[^1].Lanes >= minRegisters * register ? minRegisters * register : 1;
+        return SelectUpToBest(kernels, kernel => kernel.Lanes < minLanes ? 0 : kernel.IterationsPerSecond / PenaltyOf(kernel));
+
+        double PenaltyOf(Kernel kernel) => Math.Pow(MinGainPerDoubling, Math.Abs(Math.Log2((double)kernel.Lanes / register)));
+    }
+
+    /// <summary>
+    /// Returns how many registers of chains a core needs to keep its vector units busy, as far as its model tells. From Zen 5 on,
+    /// a vector instruction takes two cycles, so one register reaches only 63% of the limit. The calibration cannot see that
+    /// while another hyperthread fills the gaps, and its choice lasts until the process ends.
+    /// </summary>
+    public static int MinRegistersOf(Func<int, int, (int Eax, int Ebx, int Ecx, int Edx)> cpuId)
+    {
+        const int Auth = 0x68747541; // The start of "AuthenticAMD".
+        const int Zen5 = 0x1a;
+        int signature = cpuId(1, 0).Eax;
+        int family = ((signature >> 8) & 0xf) + ((signature >> 20) & 0xff);
+        return cpuId(0, 0).Ebx == Auth && family >= Zen5 ? 2 : 1;
     }
 
     private static T[] SelectUpToBest<T>(IEnumerable<T> kernels, Func<T, double> score)

@@ -105,8 +105,9 @@ internal sealed class KernelCatalog
             [.. found.GroupBy(path => path.Function).SelectMany(paths => SelectUsable(paths, forcedPath, warnings))];
         KernelCalibration.Measure(
             [.. usable.SelectMany(path => path.All).Union(HashFunction.All.Select(function => function.Stream))]);
-        return new KernelCatalog(
-            [.. usable.Select(path => path with { Kernels = KernelCalibration.SelectForChains(path.Kernels) })], warnings, fault);
+        IEnumerable<KernelPath> chosen = usable.Select(
+            path => path with { Kernels = KernelCalibration.SelectForChains(path.Kernels, KernelCalibration.MinRegisters) });
+        return new KernelCatalog([.. chosen], warnings, fault);
     }
 
     /// <summary>Returns the paths of one function that pass their self-tests.</summary>
