@@ -11,6 +11,9 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
     /// <summary>Without this variable, each run has a data directory of its own.</summary>
     public const string UserDataVariable = "XDG_DATA_HOME";
 
+    /// <summary>A command that hangs fails its test, before the runner aborts all others after five minutes.</summary>
+    public static readonly TimeSpan Deadline = TimeSpan.FromMinutes(4.5);
+
     public static Task<CliRun> OfAsync(string line, params (string Name, string Value)[] variables) =>
         OfAsync(Split(line), variables);
 
@@ -47,7 +50,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             Time = time,
             StartGpuDriver = _ => null,
         };
-        return await cli.RunAsync(words);
+        return await cli.RunAsync(words).WaitAsync(Deadline);
     }
 
     /// <summary>Splits a line at its spaces, except for those in the path of the checkout.</summary>
@@ -87,7 +90,13 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             Answers = answers,
             StartGpuDriver = _ => gpus?.Start(),
         };
-        int code = await cli.RunAsync(words);
-        return new CliRun(code, output.ToString(), errors.ToString(), served);
+        try
+        {
+            return new CliRun(await cli.RunAsync(words).WaitAsync(Deadline), output.ToString(), errors.ToString(), served);
+        }
+        catch (TimeoutException error)
+        {
+            throw new TimeoutException($"'jobnode {string.Join(' ', words)}' has not ended. It has written: {errors}", error);
+        }
     }
 }

@@ -21,7 +21,8 @@ internal static class InterruptedRun
             ProcessTerminationTimeout = null,
         };
         await Assert.ThrowsAnyAsync<OperationCanceledException>(
-            () => CommandTree.Build((_, _) => Task.FromResult(0)).Parse(line.Split(' ')).InvokeAsync(invocation, interrupt));
+            () => CommandTree.Build((_, _) => Task.FromResult(0)).Parse(line.Split(' ')).InvokeAsync(invocation, interrupt)
+                .WaitAsync(CliRun.Deadline, CancellationToken.None));
         return $"{errors}";
     }
 }

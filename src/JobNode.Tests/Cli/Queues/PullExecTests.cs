@@ -23,7 +23,9 @@ public sealed class PullExecTests : IDisposable
             test "$JOB_ID $JOB_DELIVERIES" != "2 1"
             """;
         Task<CliRun> running = RunAsync(node, "--count=3", "--lease=60", $"--exec={command}");
-        await Wait.UntilAsync(() => results.Acknowledged.Count == 2, "two results are acknowledged");
+
+        // The delay counts from the arrival of the nack.
+        await Wait.UntilAsync(() => results is { Acknowledged.Count: 2, Nacks: 1 }, "every command has been reported");
         results.Time.Advance(TimeSpan.FromSeconds(60));
         CliRun run = await running;
         Assert.Equal(0, run.Code);
