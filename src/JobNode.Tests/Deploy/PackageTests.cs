@@ -55,6 +55,10 @@ public sealed class PackageTests
             systemctl enable jobnode-backup.timer
             systemd-analyze verify --man=no jobnode.service jobnode-backup.{service,timer}
             systemd-analyze security --offline=yes --threshold=15 --no-pager jobnode.service | tail -n 1
+            eval "$(sed -n "s/^#   sudo install/install/p" /usr/lib/jobnode/gpu.conf)"
+            systemd-analyze verify --man=no --recursive-errors=no jobnode.service
+            systemd-analyze security --offline=yes --threshold=30 --no-pager jobnode.service | grep DeviceAllow=
+            rm -r /etc/systemd/system/jobnode.service.d
             install -D /dev/null /var/lib/jobnode/data
             sh /srv/release/install.sh --uninstall
             tail -n 1 /etc/jobnode/jobnode.env
@@ -67,6 +71,7 @@ public sealed class PackageTests
         Assert.Contains("/etc/jobnode root:jobnode 750", output);
         Assert.Contains("service: disabled", output);
         Assert.Contains("timer: disabled", output);
+        Assert.Contains("char-drm:rw", output);
         Assert.Contains("JOBNODE_THREADS=2", output);
         Assert.Contains("kept: /var/lib/jobnode/data", output);
         Assert.DoesNotContain("left:", output);

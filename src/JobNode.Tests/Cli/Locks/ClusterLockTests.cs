@@ -2,6 +2,7 @@ using System.Text.Json;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
+using JobNode.Settings.Text;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Http;
 
@@ -77,6 +78,22 @@ public sealed class ClusterLockTests : IDisposable
         string errors = await InterruptedRun.OfAsync($"{Command} --node {node.Address}", interrupt.Token);
 
         Assert.Contains(message, errors);
+    }
+
+    /// <summary>The 100 chains fill a hundredth of the device, so the 40 million iterations run at 20,000 a second.</summary>
+    [Fact]
+    public async Task The_estimate_counts_only_the_lanes_of_a_device_that_the_chains_fill()
+    {
+        await using FakeNode node = await StartAsync();
+        node.Status = TestStatus.StatusOf(TestStatus.Node("a", "leader") with
+        {
+            IterationsPerSecond = 1e4 + 1e6,
+            Devices = [new(0, "gpu", Lanes: 10_000, 0, IterationsPerSecond: 1e6, 0, Problem: null)],
+        });
+
+        CliRun run = await node.RunAsync(Command);
+
+        Assert.Contains($"That takes {HumanFormat.Estimate(2000)} at", run.Errors);
     }
 
     [Fact]
