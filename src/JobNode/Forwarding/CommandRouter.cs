@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Runtime.CompilerServices;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -51,7 +50,6 @@ internal sealed class CommandRouter : IDisposable
     }
 
     /// <exception cref="NoQuorumException">The command was not committed in time.</exception>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome> SendAsync(Command command, CancellationToken token) => (await SendAsync([command], token))[0];
 
     /// <summary>Sends commands of this node's own, which need no authorization.</summary>
@@ -63,7 +61,6 @@ internal sealed class CommandRouter : IDisposable
     /// <param name="authorize">Runs before each attempt. It throws to refuse, and returns false if the leader is lost.</param>
     /// <param name="token">The caller's cancellation.</param>
     /// <exception cref="NoQuorumException">They were not all committed in time.</exception>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<IReadOnlyList<Outcome>> SendAsync(
         Command[] commands, Func<CancellationToken, ValueTask<bool>>? authorize, CancellationToken token)
     {
@@ -93,7 +90,6 @@ internal sealed class CommandRouter : IDisposable
             _stalls.EndCommand();
         }
 
-        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
         async ValueTask<IReadOnlyList<Outcome>> AttemptAsync(Leader leader, CancellationToken abort)
         {
             if (authorize is not null)

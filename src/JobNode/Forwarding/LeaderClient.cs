@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Grpc.Core;
 using JobNode.Client.Runtime;
 using JobNode.Protocol;
@@ -25,7 +24,6 @@ internal sealed class LeaderClient(
 
     /// <summary>Waits for a leader and runs an attempt against it. If the attempt throws <see cref="LeaderLostException"/>, it is
     /// repeated against the next leader, until the token is canceled.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<T> CallAsync<T>(Func<Leader, CancellationToken, ValueTask<T>> attempt, CancellationToken token)
     {
         while (true)

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using JobNode.Api.Changes;
 using JobNode.Api.Enqueuing;
 using JobNode.Api.Legacy;
@@ -94,7 +93,6 @@ internal static class JobEndpoints
             .Produces<string>(contentType: "text/plain");
     }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<IResult> EnqueueAsync(
         HttpContext http,
         [FromServices] Enqueuer enqueuer,

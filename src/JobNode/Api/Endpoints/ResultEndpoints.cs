@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Text.Json;
 using Google.Protobuf;
 using JobNode.Api.Legacy;
@@ -52,7 +51,6 @@ internal static class ResultEndpoints
             .Produces<List<string>>();
     }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<IResult> PullAsync(
         HttpContext http,
         string? top,

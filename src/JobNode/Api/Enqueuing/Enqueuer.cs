@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
@@ -35,7 +34,6 @@ internal sealed class Enqueuer(
         gate.RequireAsync(HashFunction.Of(settings.Hash).Protocol, http.RequestAborted);
 
     /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Enqueued> EnqueueAsync(NewJob job, HttpContext http)
     {
         await RequireSupportAsync(job.Settings, http);

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.IO.Compression;
-using System.Runtime.CompilerServices;
 
 namespace JobNode.Api.Parsing;
 
@@ -66,7 +65,6 @@ internal sealed class DecodingStream : Stream
             () => decoder.Dispose());
     });
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
         while (true)

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.IO.Pipelines;
-using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Settings;
@@ -73,7 +72,6 @@ internal static partial class MistakenBodies
         }
     }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private static async ValueTask PeekAsync(PipeReader body, Mistake[] mistakes, HttpContext http, NodeOptions options)
     {
         while (true)

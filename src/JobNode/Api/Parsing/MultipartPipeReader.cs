@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.IO.Pipelines;
-using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace JobNode.Api.Parsing;
@@ -41,7 +40,6 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
 
     /// <summary>Advances to the next part, skipping the rest of the current one.</summary>
     /// <returns>The part's headers, or null at the end of the form.</returns>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<List<(string Name, string Value)>?> ReadHeadersAsync()
     {
         if (_isInPreamble
@@ -97,7 +95,6 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         return headers;
     }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
     {
         if (_isPartConsumed)
@@ -224,7 +221,6 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
     private ValueTask<ReadResult> ReadBodyAsync() => _body.ReceiveAsync(http, idleTimeout);
 
     /// <summary>Reads up to the next CRLF, or to the end of the body.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<string> ReadLineAsync(int maxBytes)
     {
         while (true)
@@ -247,7 +243,6 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
     }
 
     /// <summary>Reads the text before the first boundary, or after the last.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<string> ReadMarginAsync(bool isPreamble)
     {
         StringBuilder? text = null;

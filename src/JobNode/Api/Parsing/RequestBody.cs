@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.IO.Pipelines;
-using System.Runtime.CompilerServices;
 using JobNode.Api.Limiting;
 using JobNode.Client.Runtime;
 using JobNode.Settings;
@@ -145,7 +144,6 @@ internal static class RequestBody
     public static ProblemException Truncated(string reason) => new(Problems.BodyTruncated(
         $"The body ended early, so nothing was enqueued ({reason.TrimEnd('.')}). Send it again, {Problems.EnqueueExample}."));
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<T> AbortIfIdleAsync<T>(ValueTask<T> transfer, HttpContext http, TimeSpan idleTimeout)
     {
         await using ITimer timer = http.Time.CreateTimer(
@@ -153,7 +151,6 @@ internal static class RequestBody
         return await transfer;
     }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<ReadResult> TranslateErrorsAsync(ValueTask<ReadResult> read, HttpContext http)
     {
         try
@@ -203,7 +200,6 @@ internal static class RequestBody
 
         public PipeReader Reader => this;
 
-        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
         public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
         {
             try

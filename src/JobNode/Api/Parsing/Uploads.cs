@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.IO.Pipelines;
-using System.Runtime.CompilerServices;
 using JobNode.Hashing.Messages;
 using JobNode.Settings;
 using Microsoft.Net.Http.Headers;
@@ -30,7 +29,6 @@ internal static class Uploads
     /// <paramref name="fields"/>.
     /// </summary>
     /// <exception cref="ProblemException">The body is too large, malformed, ambiguous or not the data.</exception>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public static async ValueTask<(UploadDigest Digest, string File)> HashBodyAsync(
         this HttpRequest request, JobFields fields, MessageLanes lanes, NodeOptions options)
     {
@@ -114,7 +112,6 @@ internal static class Uploads
         read.Buffer.Length > ChunkBytes ? (read.Buffer.Slice(0, ChunkBytes), false) : (read.Buffer, read.IsCompleted);
 
     /// <summary>Hashes the body, or a part of a form, to its end.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<UploadDigest> HashAsync(
         PipeReader body, UploadHasher hasher, MessageLanes lanes, HttpContext http, NodeOptions options)
     {

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using JobNode.Jobs;
 using JobNode.Jobs.Delivery;
@@ -240,7 +239,6 @@ internal sealed class Proposer(
         return weight;
     }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplicateAsync()
     {
         long startedAt = time.GetTimestamp();
@@ -296,7 +294,6 @@ internal sealed class Proposer(
         return error as LeaderLostException ?? new LeaderLostException(mayBeLogged, error);
     }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome[]> CommitAsync(Entry entry, long term, CancellationToken leading)
     {
         byte[] content = entry.ToByteArray();
