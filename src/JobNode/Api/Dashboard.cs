@@ -38,8 +38,8 @@ internal static partial class Dashboard
     {
         var modules = new StringBuilder("\n");
         AddModule("page", [], modules);
-        string script = ScriptSpaceRegex().Replace($"{modules}", "${operator}");
-        string style = StyleSpaceRegex().Replace(LayoutRegex().Replace(ReadResource("page.css"), ""), "");
+        string script = $"{modules}";
+        string style = LayoutRegex().Replace(ReadResource("page.css"), "");
         string functions = string.Concat(HashFunction.All.Select(function =>
             $"<option value={function.Name}{(function == HashSetting.Default ? " selected" : "")}>{function.Title}</option>"));
         string page = LayoutRegex().Replace(ReadResource("page.html"), "")
@@ -80,30 +80,12 @@ internal static partial class Dashboard
         return reader.ReadToEnd();
     }
 
-    /// <summary>
-    /// Indentation and comments, which would be a fifth of the compressed page. So no string may span lines, or look like a
-    /// comment after a statement.
-    /// </summary>
+    /// <summary>Indentation and whole-line comments, a fifth of the compressed page. So no string may span lines.</summary>
     [GeneratedRegex(
-        @"^ *(//.*|/\*([^*]|\*(?!/))*\*/|<!--.*-->)\n|^ +|(?<=[;,{]) // .*|/\*\* @type [^*\n]*\*/ ",
+        @"^ *(//.*|/\*([^*]|\*(?!/))*\*/|<!--.*-->)\n|^ +",
         RegexOptions.ExplicitCapture | RegexOptions.Multiline,
         InputParser.RegexTimeoutMs)]
     private static partial Regex LayoutRegex();
-
-    /// <summary>
-    /// Line breaks, the last semicolon or comma of a block, and the spaces around some operators and just inside braces. So each
-    /// statement must end in a semicolon, and no string may have such a space.
-    /// </summary>
-    [GeneratedRegex(
-        @"[;,]\n(?=[}\])])|(?<=[;,{}(\[>])\n+|\n(?=[&|?:+.])|(?<=\{) | (?=\})| (?<operator>=>?|[=!]==) ",
-        RegexOptions.ExplicitCapture,
-        InputParser.RegexTimeoutMs)]
-    private static partial Regex ScriptSpaceRegex();
-
-    /// <summary>The white space and comments around CSS punctuation. So no string may have a brace or a semicolon.</summary>
-    [GeneratedRegex(
-        @";\s*(?=})|(?<=[;{}])(\s|/\*[^*]*\*/)+| (?=[{}])|(?<=\w:) ", RegexOptions.ExplicitCapture, InputParser.RegexTimeoutMs)]
-    private static partial Regex StyleSpaceRegex();
 
     [GeneratedRegex(
         """^import (?:(?<names>\{[^}]+\}) from )?"\./(?<module>\w+)\.js";$""",

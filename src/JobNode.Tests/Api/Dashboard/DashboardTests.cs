@@ -537,6 +537,17 @@ public sealed class DashboardTests
     }
 
     [Fact]
+    public async Task The_page_has_the_lines_of_its_sources_as_they_are_written()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        using var client = new HttpClient();
+        HashSet<string> served = [.. (await client.GetStringAsync(node.Url)).Split('\n')];
+
+        Assert.Contains("const maxInFlight = 3;", served);
+        Assert.Contains("[hidden] { display: none !important; }", served);
+    }
+
+    [Fact]
     public async Task A_cached_page_is_revalidated_with_304()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
