@@ -64,7 +64,6 @@ public sealed class DashboardFormTests
         await open.Button("New job").ClickAsync();
         await open.Field("or text").FillAsync("seed");
 
-        // The second time, the form has settings to discard.
         foreach (int runs in (int[])[1, 2])
         {
             await open.ChooseAsync("Choose folder", folder.PathOf("f"));

@@ -62,7 +62,7 @@ public sealed class DashboardSendTests
         await open.Page.EvaluateAsync("""
             () => {
               const key = Object.keys(localStorage).find(name => name.startsWith("jobnode-runs"));
-              const later = { fields: { iterations: "7", batch: "later" }, isComplete: false };
+              const later = { source: "photos", fields: { iterations: "7", batch: "later" }, replaces: false };
               localStorage[key] = JSON.stringify([later, ...JSON.parse(localStorage[key])]);
             }
             """);

@@ -163,7 +163,7 @@ internal sealed class FakeCluster : IAsyncDisposable
             await BeforeTokenRejection();
             return Problems.TokenNeeded("This token is not in the node's --api-token-file.");
         });
-        app.MapGet("/dashboard/runs", () => Results.Text("""{"runs":[],"hasOthers":false}"""));
+        app.MapGet("/dashboard/runs", () => Results.Text("""{"runs":[]}"""));
         app.MapGet("/jobs", List);
         app.MapGet("/jobs/{id}", (string id) => Jobs.Find(job => job.Id == id) is { } job
             ? Results.Json(job)

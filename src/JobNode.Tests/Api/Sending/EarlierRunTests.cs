@@ -15,34 +15,18 @@ public sealed class EarlierRunTests
         await SendAsync(cluster, "f", "f/1", "iterations=9007199254740993&priority=3&hash=sha256");
         await SendAsync(cluster, "f", "f/1", "iterations=6&proof=true");
         await SendAsync(cluster, "/data/f", "./f/1", "iterations=7&priority=9");
-        await SendAsync(cluster, "of", "of/1", "iterations=8");
-        await SendAsync(cluster, "/data/f2", "/data/f2/f", "iterations=8");
+        await SendAsync(cluster, "g", "g/1", "iterations=8");
+        await SendAsync(cluster, "/data/h", "./1", "iterations=8");
         await cluster.RequestAsync(HttpMethod.Post, 0, "/jobs/priority?batch=mine&priority=5", ApiJson.Default.ChangedJobs);
 
         EarlierRun[] expected =
         [
             new("6", "sha512", Priority: 0, Proof: true, IsSameSource: true),
             new("9007199254740993", "sha256", Priority: 3, Proof: false, IsSameSource: true),
+            new("8", "sha512", Priority: 0, Proof: false, IsSameSource: false),
             new("7", "sha512", Priority: 9, Proof: false, IsSameSource: false),
         ];
         Assert.Equal(expected, (await ListAsync(cluster)).Runs);
-    }
-
-    [Theory]
-    [InlineData("f", "loose", false)]
-    [InlineData("/data/f", "f/1", false)]
-    [InlineData("/data/f", "./1", true)]
-    [InlineData("/data/f", "1", true)]
-    [InlineData("of", "of/1", true)]
-    public async Task A_job_outside_the_source_and_its_folders_counts_only_as_another(string source, string name, bool isOther)
-    {
-        await using var cluster = new ClusterUnderTest(1);
-        await cluster.StartIdleAsync();
-        await SendAsync(cluster, source, name, "iterations=5");
-
-        EarlierRun.RunLookup lookup = await ListAsync(cluster);
-
-        Assert.Equal((isOther, isOther ? 0 : 1), (lookup.HasOthers, lookup.Runs.Count));
     }
 
     [Fact]
@@ -74,6 +58,6 @@ public sealed class EarlierRunTests
         await cluster.RequestAsync(HttpMethod.Delete, 0, $"/senders?{query}", ApiJson.Default.RunView);
     }
 
-    private static Task<EarlierRun.RunLookup> ListAsync(ClusterUnderTest cluster) => cluster.RequestAsync(
-        HttpMethod.Get, 0, "/dashboard/runs?batch=mine&source=f&folders=g/f", ApiJson.Default.RunLookup);
+    private static Task<EarlierRun.RunLookup> ListAsync(ClusterUnderTest cluster) =>
+        cluster.RequestAsync(HttpMethod.Get, 0, "/dashboard/runs?batch=mine&source=f", ApiJson.Default.RunLookup);
 }

@@ -1,6 +1,7 @@
 // The confirmation dialog. A bulk action shows the result of a dry run, and then changes only the jobs that it counted.
 import { ApiError, caller, exchange, mayChangeOthers, ownersOf, ownNames, request, segmentOf } from "./api.js";
 import { byId, el, listOf, nameOrId, newKey, plural, setMessage, setText, toast } from "./common.js";
+import { rememberRun } from "./earlier.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -93,7 +94,10 @@ export const cancelJob = job => confirmRequest({
 export const acceptBatch = (batch, senders, sources) => {
   showMessage(senders, `Batch ${batch} will no longer wait for the files that were not sent. Its jobs are not changed.`);
   open("Accept this batch as it is?", "Accept", async () => {
-    for (const source of sources) await request("DELETE", `senders?${new URLSearchParams({ batch, source })}`);
+    for (const source of sources) {
+      await request("DELETE", `senders?${new URLSearchParams({ batch, source })}`);
+      rememberRun(source, batch);
+    }
     return `Batch ${batch} was accepted as it is.`;
   });
   confirmButton.className = "primary";

@@ -1,10 +1,9 @@
 // The form for new jobs. The node reads the iteration count, so that one rule applies everywhere, and estimates the time.
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
-import { byId, delay, formatTime, iterationsOf, newKey, plural, setMessage, setText } from "./common.js";
-import { compareWithEarlier, counts, fetchRuns, fieldsOf, findRun, inDigits, rootsOf, sourcesOf } from "./earlier.js";
+import { byId, el, formatTime, iterationsOf, newKey, plural, reconcile, setMessage, setText } from "./common.js";
+import { describeRun, fetchRuns, fieldsOf, findInterrupted, interruptedRuns, isSame } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
-import { defaultHash } from "./functions.js";
 import { sortByBytes, sourceOf } from "./names.js";
 import { navigate } from "./route.js";
 import { isInFolder } from "./run.js";
@@ -13,6 +12,8 @@ import { bytes, totalOf, upload } from "./upload.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
+ * @typedef {import("./earlier.js").EarlierRun} EarlierRun
+ * @typedef {import("./earlier.js").Fields} Fields
  * @typedef {import("./run.js").Item} Item
  * @typedef {{ iterations: string, seconds: number | null, isBusy: boolean }} Estimate see WorkEstimate.cs
  */
@@ -31,105 +32,105 @@ const dialog = byId("send-dialog", HTMLDialogElement), form = byId("send", HTMLF
 const textInput = byId("text", HTMLTextAreaElement), proof = byId("proof", HTMLInputElement);
 const batch = byId("batch", HTMLInputElement), hash = byId("hash", HTMLSelectElement);
 const iterations = byId("iterations", HTMLInputElement), priority = byId("priority", HTMLInputElement);
-const replace = byId("replace", HTMLInputElement);
+const replace = byId("replace", HTMLInputElement), note = byId("earlier-run");
 
 /** The files, held until the form is submitted. @type {Item[]} */
 let chosen = [];
-let folder = ""; // the chosen folder's name is the default batch name
+let source = ""; // of the chosen files, if an earlier run may have sent them
 let isAgain = false; // the files get new jobs, even if the cluster has theirs
-/** The settings before others were offered. The next job inherits these. @type {Record<string, string> | undefined} */
+/** The user's settings, while the form has those of the sample or of a job to send again. @type {Fields | undefined} */
 let ownFields;
-/** The earlier run whose settings were offered last. @type {Record<string, string> | undefined} */
-let offered;
-let generation = 0, typing = 0;
+let draft = ""; // the text that the sample has taken the place of
+let generation = 0, typing = 0, lookupTimer = 0;
 /** The node's answer about the present settings; null until it has one. @type {Estimate | null} */
 let answer = null;
-/** Of the chosen files, if an earlier run may have sent them. @type {string[]} */
-let sources = [];
-/**
- * What the cluster has said about the chosen folders in the named batch.
- * @type {import("./earlier.js").RunLookup & { error?: string, pending?: Promise<void>, isAwaited?: boolean }}
- */
-let lookup = {};
-let draft = ""; // the text that the sample has taken the place of
+/** What the cluster says about the named batch. @type {{ runs: EarlierRun[], error?: string, pending?: Promise<void> }} */
+let lookup = { runs: [] };
+/** Identifies the press of Send that is being handled. A change of the form ends it. @type {object | null} */
+let attempt = null;
 
-/** The fields that the user has set for the next job. Choosing files does not change them. @type {Set<EventTarget | null>} */
-const edited = new Set();
-form.addEventListener("input", ({ target }) => {
-  edited.add(target);
-  if (batch.value.trim() === "") edited.delete(batch);
-  const earlier = target === batch && !replace.checked && findRun(sources, readFields().batch);
-  if (earlier) {
-    offer(earlier.fields);
-    estimate();
+/** @returns {Fields} */
+const readFields = (count = answer?.iterations ?? iterations.value.trim()) => ({
+  iterations: count, hash: hash.value, priority: priority.value, batch: batch.value.trim().normalize(),
+  ...proof.checked && { proof: "true" },
+});
+
+/** @param {Fields} fields */
+const writeFields = fields => {
+  for (const field of [iterations, hash, priority, batch]) field.value = fields[field.id];
+  proof.checked = fields.proof === "true";
+};
+
+/** A run that was sent during an outage has its count as typed. @param {EarlierRun} run */
+const matchesForm = ({ fields, replaces }) =>
+  !replaces && (isSame(fields, readFields()) || isSame(fields, readFields(iterations.value.trim())));
+
+/** Says what sending would do to the jobs that the batch has. @param {EarlierRun[]} runs */
+const noteOf = runs => {
+  const advice = "“Replace” takes all your other jobs off the batch's list, even those of other folders.";
+  const replaces = batch.value && chosen.some(isInFolder) ? "A folder replaces an earlier one with its name and settings." : "";
+  if (!source || replace.checked) return {};
+  if (!runs.every(matchesForm)) {
+    return { text: `An earlier run has other settings, so its files may get a second job. ${advice}`, isWarning: true };
   }
-  if (target === batch) lookUpRun(typingDelayMs);
-  showEarlierRun();
-});
-
-/** The settings, as in a request. @returns {Record<string, string>} */
-const readFields = () => ({
-  iterations: answer?.iterations ?? iterations.value.trim(), hash: hash.value, priority: priority.value,
-  batch: batch.value.trim().normalize(), ...proof.checked && { proof: "true" },
-});
-
-/** @returns {{ text?: string, tone?: string }} */
-const describeEarlierRun = () => {
-  if (sources.length === 0 || replace.checked) return {};
-  if (lookup.isAwaited && lookup.pending) return { text: "Looking for an earlier run …" };
-  const note = compareWithEarlier(sources, readFields(), chosen.some(isInFolder), lookup);
-  if (note.tone || !lookup.error) return note;
-  return { text: `The batch may have an earlier run with other settings. ${lookup.error}`, tone: "wait" };
+  if (lookup.error) return { text: `The batch may have a run with other settings. ${lookup.error}`, isWarning: true };
+  if (runs.some(run => !run.source)) return { text: `Another source's jobs stay, even if they are of these files. ${advice}` };
+  if (runs.length === 0) return { text: replaces };
+  return { text: `Unchanged files keep their jobs, unless those were cancelled or have expired. ${replaces}` };
 };
 
-/** Whether an earlier run's settings have taken the place of the user's own. */
-const hasSwitched = () => offered !== undefined
-  && ([iterations, hash, priority].some(field => !edited.has(field) && field.value !== inDigits(ownFields?.[field.id]))
-    || (!edited.has(proof) && proof.checked !== Boolean(ownFields?.proof)));
-
-const showEarlierRun = () => {
-  const { text = "", tone = "" } = describeEarlierRun(), place = offered?.batch ? ` in batch ${offered.batch}` : "";
-  setText(byId("earlier-run"), hasSwitched() ? `The form took settings from the earlier run${place}. ${text}` : text);
-  byId("earlier-run").className = tone;
+const showRuns = () => {
+  const interrupted = interruptedRuns(source);
+  const listed = lookup.runs.filter(run => !run.source || !interrupted.some(other => isSame(other.fields, run.fields)));
+  const runs = [...interrupted, ...listed], { text = "", isWarning = false } = noteOf(runs);
+  reconcile(byId("earlier-runs"), runs, run => JSON.stringify(run), run => el("li", {}, el("span", {}, describeRun(run)),
+    el("button", { type: "button", onclick: () => useSettings(run) }, "Use these settings")));
+  setText(note, text);
+  note.className = isWarning ? "wait" : "";
 };
 
-const lookUpRun = (delayMs = 0) => {
-  const folders = rootsOf(chosen.filter(isInFolder)), name = readFields().batch, known = findRun(sources, name);
-  /** @type {typeof lookup} */
-  const current = {};
-  lookup = current;
-  if (folders.length === 0 || !name || sources.length === 0) return;
+/** @param {EarlierRun} run */
+const useSettings = ({ fields, replaces = replace.checked }) => {
+  const isOtherBatch = fields.batch !== readFields().batch;
+  writeFields(fields);
+  replace.checked = replaces;
+  attempt = answer = null;
+  if (isOtherBatch) startLookup();
+  showRuns();
+  estimate();
+};
+
+/** Asks for the batch's runs, unless a request is under way. After a failure, it keeps asking. */
+const lookUp = () => {
+  const current = lookup, name = readFields().batch;
   const ask = async () => {
-    if (lookup !== current) return;
     try {
-      Object.assign(current, await fetchRuns(sources[0], folders, name, known));
+      current.runs = await fetchRuns(source, name);
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       current.error = error.status === 404 ? "The leader is too old." : error.message;
-      if (error.isTransient) setTimeout(ask, retryDelayMs);
+      if (error.isTransient && lookup === current) lookupTimer = setTimeout(lookUp, retryDelayMs);
     }
     current.pending = undefined;
-    if (lookup !== current) return;
-    if (!current.run || replace.checked) return showEarlierRun();
-    offer(current.run.fields);
-    if (document.activeElement === iterations && !edited.has(iterations)) iterations.select();
-    estimate();
+    showRuns();
   };
-  current.pending = delay(delayMs).then(ask);
+  clearTimeout(lookupTimer);
+  if (source && name) current.pending ??= ask();
+  return current.pending;
 };
 
-const holdBack = () => setText(byId("send-error"), "Not sent yet. Check the settings, and press Send again.");
-
-/** @returns {Promise<boolean>} false if the form has changed meanwhile */
-const awaitLookup = async () => {
-  const readInputs = () => [iterations.value, hash.value, priority.value, proof.checked, replace.checked].join();
-  const awaited = lookup, before = readInputs();
-  awaited.isAwaited = true;
-  showEarlierRun();
-  await awaited.pending;
-  return lookup === awaited && readInputs() === before;
+const startLookup = (delayMs = 0) => {
+  lookup = { runs: [] };
+  clearTimeout(lookupTimer);
+  lookupTimer = setTimeout(lookUp, delayMs);
 };
+
+form.addEventListener("input", ({ target }) => {
+  attempt = null;
+  if (target === batch) startLookup(typingDelayMs);
+  showRuns();
+});
 
 /** @param {Estimate} estimate @param {number} jobs */
 const describe = ({ iterations: count, seconds, isBusy }, jobs) => {
@@ -171,15 +172,14 @@ const estimate = async () => {
   }
   if (current !== generation) return false;
   answer = latest;
-  if (answer) counts.set(iterations.value, answer.iterations);
-  showEarlierRun();
+  showRuns();
   setText(line, text);
   line.className = tone;
   showAnswer();
   iterations.ariaInvalid = String(!isValid);
   return isValid;
 };
-iterations.oninput = hash.onchange = () => {
+iterations.oninput = hash.oninput = () => {
   answer = null;
   generation++;
   clearTimeout(typing);
@@ -193,8 +193,9 @@ const open = (message = "") => {
   setText(byId("estimate"), "Estimating the time …");
   byId("estimate").className = "";
   byId("send-choice").hidden = chosen.length > 0;
-  answer = null;
-  showEarlierRun();
+  attempt = answer = null;
+  startLookup();
+  showRuns();
   if (!dialog.open) dialog.showModal();
   if (chosen.length > 0) iterations.select();
   estimate();
@@ -202,50 +203,32 @@ const open = (message = "") => {
 byId("open-send").onclick = () => open();
 
 const reset = () => {
-  if (ownFields) prefill(ownFields);
+  if (ownFields) writeFields(ownFields);
   if (textInput.value === sampleText) textInput.value = draft;
-  if (batch.value === folder && !edited.has(batch)) batch.value = "";
-  if (ownFields || chosen.length > 0) edited.clear(); // they were meant for these files
   chosen = [];
-  sources = [];
-  lookup = {};
-  draft = "";
-  replace.checked = false;
-  isAgain = false;
-  ownFields = offered = undefined;
+  batch.value = source = draft = "";
+  replace.checked = isAgain = false;
+  ownFields = undefined;
+  attempt = null;
   generation++;
 };
 dialog.onclose = () => { if (!dialog.open) reset(); };
 
-/** @param {Record<string, string>} fields as in a request */
-const prefill = fields => {
-  ownFields ??= { ...readFields(), iterations: iterations.value, batch: "" };
-  if (!edited.has(iterations)) iterations.value = fields.iterations;
-  if (!edited.has(hash)) hash.value = fields.hash ?? defaultHash;
-  if (!edited.has(priority)) priority.value = fields.priority ?? "0";
-  if (!edited.has(batch)) batch.value = fields.batch ?? "";
-  if (!edited.has(proof)) proof.checked = fields.proof === "true";
-};
+/** The names of the folders and loose files. @param {Item[]} files */
+const rootsOf = files => [...new Set(files.map(file => file.path.split("/")[0]))];
 
-/** @param {Record<string, string>} fields an earlier run's @param {string} name of the batch to send to */
-const offer = (fields, name = fields.batch) => {
-  offered = fields;
-  prefill({ ...fields, batch: name });
-};
+/** Loose files do not change the source of the folders beside them. @param {Item[]} files */
+const sourceOfFiles = files => sourceOf(rootsOf(files.some(isInFolder) ? files.filter(isInFolder) : files));
 
-onChosen((items, name, askedBatch) => {
+onChosen((items, folder, resumedBatch) => {
   chosen = [...chosen, ...items];
-  if (chosen.length === 0) return open(`There are no files in ${name || "this folder"}.`);
-  if (askedBatch !== undefined) edited.clear(); // the user resumes a run, whatever was typed into a closed form
-  if (name && !isAgain && !edited.has(batch)) batch.value = folder = name;
-  sources = isAgain ? [] : sourcesOf(chosen);
-  const last = findRun(sources);
-  // Only an interrupted run names the batch. After a complete one, this may be another folder with the same name.
-  const resumed = askedBatch ?? (last?.isComplete ? undefined : last?.fields.batch);
-  const target = edited.has(batch) || resumed === undefined ? readFields().batch : resumed;
-  const earlier = findRun(sources, target) ?? last;
-  if (earlier && !(replace.checked && earlier.isComplete)) offer(earlier.fields, target);
-  lookUpRun();
+  if (chosen.length === 0) return open(`There are no files in ${folder || "this folder"}.`);
+  if (!isAgain) {
+    source = sourceOfFiles(chosen);
+    batch.value ||= resumedBatch ?? folder;
+  }
+  const resumed = resumedBatch && findInterrupted(source, resumedBatch);
+  if (resumed) useSettings(resumed);
   const roots = rootsOf(chosen);
   const hasText = textInput.value !== "" && textInput.value !== sampleText;
   const hint = hasText ? " Your text is not sent now: it stays in the form for the next job." : "";
@@ -254,8 +237,8 @@ onChosen((items, name, askedBatch) => {
 
 /** @param {Job} job */
 export const sendAgain = job => {
-  edited.clear();
-  prefill(fieldsOf(job));
+  ownFields = readFields(iterations.value);
+  writeFields(fieldsOf(job));
   isAgain = true;
   if (job.name === sampleName) return openSample();
   if (job.name === null) return open("The cluster does not keep a job's data: choose the file or type the text again.");
@@ -272,13 +255,14 @@ const openSample = () => {
 };
 
 byId("sample").onclick = () => {
-  edited.clear();
-  prefill({ iterations: "20M" });
+  ownFields = readFields(iterations.value);
+  iterations.value = "20M";
   openSample();
 };
 
 form.onsubmit = async event => {
   event.preventDefault();
+  if (attempt) return;
   const text = chosen.length > 0 ? "" : textInput.value;
   setText(byId("send-error"), chosen.length === 0 && text === "" ? "Choose a folder or files, or enter some text." : "");
   if (chosen.length === 0 && text === "") return;
@@ -286,12 +270,16 @@ form.onsubmit = async event => {
     setText(byId("send-error"), "Name the batch whose list these jobs should replace.");
     return batch.focus();
   }
-  // The lookup may yet change the settings, or bring a warning. The user must see either before anything is sent.
-  const isEarly = lookup.pending !== undefined && !replace.checked, seen = describeEarlierRun();
-  if (isEarly && !await awaitLookup()) return holdBack();
-  if (!await estimate()) return iterations.focus();
-  const note = describeEarlierRun();
-  if (isEarly && note.tone && note.text !== seen.text) return holdBack();
+  // Another tab may have sent these files since the last lookup. One that has failed is not awaited again.
+  const own = {}, seen = note.textContent;
+  attempt = own;
+  const [isValid] = await Promise.all([estimate(), !lookup.error && lookUp()]);
+  if (attempt !== own) return;
+  attempt = null;
+  if (!isValid) return iterations.focus();
+  if (note.className === "wait" && note.textContent !== seen) {
+    return setText(byId("send-error"), "Not sent yet. Check the settings, and press Send again.");
+  }
 
   // Other clients see a job's name, and the cluster stores it. Typed text may be the secret seed of a chain.
   const name = text === sampleText ? sampleName : textName + formatTime(Date.now());
@@ -299,11 +287,10 @@ form.onsubmit = async event => {
   const items = text === "" ? sortByBytes(chosen, file => file.path) : [{ path: name, body: new Blob([text]) }];
   if (isAgain || text !== "") for (const item of items) item.key = newKey();
   const fields = readFields();
-  const sent = upload(items, fields, text === "" ? sourcesOf(items)[0] : sourceOf([name]), replace.checked);
+  const sent = upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]), replace.checked);
   localStorage.setItem(hasSentKey, "1");
   if (text !== "") textInput.value = draft;
   reset();
-  edited.clear();
   dialog.close();
   const viewWithoutBatch = caller.name ? "work" : "active";
   const place = fields.batch ? { view: "all", client: caller.name } : { view: viewWithoutBatch, client: "" };

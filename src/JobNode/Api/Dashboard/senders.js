@@ -2,7 +2,7 @@
 import { caller, mayChangeOthers } from "./api.js";
 import { bind, el, plural, reconcile, setText } from "./common.js";
 import { acceptBatch } from "./confirm.js";
-import { findRun } from "./earlier.js";
+import { findInterrupted } from "./earlier.js";
 
 /**
  * @typedef {{ client: string | null, source: string, files: number, stopped: boolean }} Sender `files` is 0 if unknown
@@ -42,7 +42,7 @@ export const showIncomplete = (list, batches) =>
     const message = el("p", {}, el("b", {}, `Batch ${name} is incomplete: `), text);
     return bind(el("li", {}, message, el("p", { className: "row" }, choose, accept)), batch => {
       const stopped = stoppedOf(batch), allowed = stopped.filter(sender => mayChangeOthers() || sender.client === caller.name);
-      choose.hidden = !stopped.some(each => each.client === caller.name && findRun([each.source], name));
+      choose.hidden = !stopped.some(each => each.client === caller.name && findInterrupted(each.source, name));
       setText(text, `${describeSenders(stopped)}. ${howToFinish}`);
       accept.hidden = allowed.length === 0;
       accept.onclick = () => acceptBatch(name, `${describeSenders(allowed)}.`, allowed.map(sender => sender.source));

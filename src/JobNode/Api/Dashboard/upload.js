@@ -2,7 +2,7 @@
 import { caller, otherNames, request } from "./api.js";
 import { announce, byId, compact, el, nameList, newKey, plural, setMessage, setText, unsavedWork } from "./common.js";
 import { confirmBulk } from "./confirm.js";
-import { findRun, rememberRun, sourcesOf } from "./earlier.js";
+import { findInterrupted, rememberRun } from "./earlier.js";
 import { isStale, timeLeft } from "./estimate.js";
 import { escapePath, isShortened, shorten } from "./names.js";
 import { hrefOf, navigate, route } from "./route.js";
@@ -120,9 +120,8 @@ export const upload = async (items, fields, source, replaces) => {
   };
   draw();
   const timer = setInterval(draw, drawIntervalMs);
-  const sources = items.some(item => item.key) ? [] : sourcesOf(items); // a job with its own key is never repeated
-  const earlier = new Map(sources.map(each => [each, findRun([each], fields.batch)]));
-  for (const each of sources) rememberRun(each, fields.batch, { source, fields, replaces, isComplete: false });
+  const isResumable = !items.some(item => item.key), earlier = findInterrupted(source, fields.batch);
+  if (isResumable) rememberRun(source, fields.batch, { source, fields, replaces });
   running.add(run);
   await run.send(owner => follow(fields.batch, owner, owner));
   if (fields.batch && !run.isStopped && !replaces && !items.every(isInFolder)) {
@@ -135,12 +134,8 @@ export const upload = async (items, fields, source, replaces) => {
   draw();
 
   const isComplete = !run.isStopped && items.every(item => item.outcome), notes = notesOf(run), changes = changesOf(run);
-  // Loose files supersede nothing, so their next run is a new one.
-  const completed = items.some(isInFolder) ? { source, fields, isComplete, client: run.start.client } : undefined;
-  for (const each of sources) {
-    if (run.isInvalid) rememberRun(each, fields.batch, earlier.get(each));
-    if (isComplete) rememberRun(each, fields.batch, completed);
-  }
+  if (isResumable && run.isInvalid) rememberRun(source, fields.batch, earlier);
+  if (isResumable && isComplete) rememberRun(source, fields.batch);
   const outcome = `${run.isStopped ? "Stopped: " : ""}${outcomeOf(items)}`;
   const dismiss = el("button", { type: "button", ariaLabel: `Dismiss: ${source}`, onclick: () => row.remove() }, "Dismiss");
   const again = el("button", { type: "button", onclick: () => upload(items, fields, source, replaces) }, "Try again");

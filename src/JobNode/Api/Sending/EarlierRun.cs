@@ -12,7 +12,7 @@ using JobNode.Security;
 namespace JobNode.Api.Sending;
 
 /// <summary>
-/// The settings that a folder was sent with, for the dashboard's form. A list of jobs cannot tell them: it has no sources, and a
+/// The settings that a run was sent with, for the dashboard's form. A list of jobs cannot tell them: it has no sources, and a
 /// job's priority may have changed. The route is not part of the API.
 /// </summary>
 /// <param name="Iterations">In digits: JavaScript would round a number above 2^53.</param>
@@ -31,17 +31,15 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
         .ExcludeFromDescription();
 
     /// <summary>
-    /// Lists the caller's runs of a source, and then those of other sources that have sent files in one of the folders, each
-    /// newest first. Slashes separate the folders. A run counts only while the batch lists one of its jobs that is not cancelled.
+    /// Lists the caller's runs in a batch: those of the source, and then the others, each newest first. A run counts only while
+    /// the batch lists one of its jobs that is not cancelled.
     /// </summary>
-    private static async Task<JsonResponse> ListAsync(
-        HttpContext http, string? batch, string? source, string? folders, ReplicatedJobs jobs)
+    private static async Task<JsonResponse> ListAsync(HttpContext http, string? batch, string? source, ReplicatedJobs jobs)
     {
         var search = new Search(
             StoredKeys.OfBatch(Query.RequireBatch(batch)),
             Caller.Of(http).Name,
-            StoredKeys.OfSource(Query.ParseSource(source ?? "")),
-            [.. (folders ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(folder => $"/{folder}/")]);
+            StoredKeys.OfSource(Query.ParseSource(source ?? "")));
         for (PageCursor? next = default(PageCursor); next is { } from;)
         {
             await http.YieldLockAsync(isFirst: from == default);
@@ -53,24 +51,19 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
             .Select(found => found.Value)
             .Distinct()
             .Take(MaxListed)];
-        return new JsonResponse(new RunLookup(runs, search.HasOthers));
+        return new JsonResponse(new RunLookup(runs));
     }
 
     /// <summary>A run keeps only a hash of its settings, but there are few priorities to try.</summary>
     private static int FirstPriorityOf(JobRecord job, ulong settingsHash) => Enumerable.Range(0, Limits.MaxPriority + 1)
         .FirstOrDefault(priority => Run.HashSettings(job with { Priority = priority }) == settingsHash, job.Priority);
 
-    /// <summary>What a batch lists of the caller's jobs.</summary>
-    /// <param name="Runs">Those of the source or its folders.</param>
-    /// <param name="HasOthers">Whether it lists jobs that are neither of the source nor in its folders.</param>
-    internal sealed record RunLookup(IReadOnlyList<EarlierRun> Runs, bool HasOthers);
+    internal sealed record RunLookup(IReadOnlyList<EarlierRun> Runs);
 
-    private sealed class Search(UInt128 batch, string client, ulong source, string[] folders)
+    private sealed class Search(UInt128 batch, string client, ulong source)
     {
         /// <summary>The runs by number. The jobs without a run count as run 0.</summary>
         public Dictionary<ulong, EarlierRun> Found { get; } = [];
-
-        public bool HasOthers { get; private set; }
 
         public PageCursor? ReadPage(JobTables tables, PageCursor from)
         {
@@ -80,23 +73,15 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
             {
                 RunSlot slot = tables.Labels.RunOf(job.Id);
                 Run run = slot.Exists ? tables.Runs[slot] : default;
-                bool isSameSource = run.SourceKey == source;
-                if (!isSameSource && !IsInFolder(tables.Labels.NameOf(job.Id)))
-                {
-                    HasOthers = true;
-                }
-                else if (!Found.ContainsKey(run.Number))
+                if (!Found.ContainsKey(run.Number))
                 {
                     int priority = FirstPriorityOf(job, run.SettingsHash);
                     string hash = HashFunction.NameOf(job.Function);
-                    Found[run.Number] = new EarlierRun($"{job.Iterations}", hash, priority, job.HasProof, isSameSource);
+                    Found[run.Number] = new($"{job.Iterations}", hash, priority, job.HasProof, run.SourceKey == source);
                 }
             }
 
             return next;
         }
-
-        /// <summary>The CLI names a file by its path as typed, so the folder may be at any depth.</summary>
-        private bool IsInFolder(string name) => folders.Any($"/{name}".Contains);
     }
 }
