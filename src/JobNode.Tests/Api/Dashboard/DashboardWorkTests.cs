@@ -61,13 +61,6 @@ public sealed class DashboardWorkTests
         await EnqueueBatchAsync("after");
         await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}#work");
         await Expect(open.Names).ToHaveTextAsync(["after", "before", id[^12..]]);
-
-        // During an upgrade, the leader may not know the filter.
-        const string Unknown = """{"type":"/problems/parameter-invalid","detail":"Unknown parameter"}""";
-        await open.Page.RouteAsync(
-            url => url.Contains("unbatched="), route => route.FulfillAsync(new() { Status = 400, Body = Unknown }));
-        await open.Page.ReloadAsync();
-        await Expect(open.Work("after")).ToBeVisibleAsync();
         open.AssertNoErrors();
 
         async Task EnqueueBatchAsync(string batch)

@@ -17,7 +17,6 @@ import { describeSenders, howToFinish } from "./senders.js";
  * @property {number} [expired] the jobs of a batch that can no longer be listed
  * @property {import("./senders.js").Sender[]} [senders]
  * @property {boolean | null} [complete] the node's verdict on a batch
- * @property {boolean} [changed] whether the list changed between two pages, which gives it a placeholder sender up to 0.34
  * @property {string} [suspect] why results from before a quarantine make the list incomplete
  * @property {boolean} [mixed] whether the list has several runs
  * @property {LastRun} [lastRun]
@@ -153,13 +152,13 @@ export const describeExpired = jobs => `${plural(jobs, "job has", "jobs have")} 
 export const howToReplace = "To complete the list, send the folder again in the same way. Without a folder, use a new batch.";
 
 /** Says what a batch's listing lacks. @param {Listing} listing */
-const gapsOf = ({ jobs, expired = 0, senders = [], suspect, complete, changed }) => {
+const gapsOf = ({ jobs, expired = 0, senders = [], suspect, complete }) => {
   const unfinished = jobs.filter(job => !job.result && job.state !== "cancelled");
   const cancelled = jobs.filter(job => job.state === "cancelled");
   const advice = senders.some(sender => sender.stopped) ? howToFinish : "";
   /** @type {HTMLElement[]} */
   const gaps = [];
-  if (senders.length > 0 && !changed) gaps.push(el("p", {}, `${describeSenders(senders)}. ${advice}`));
+  if (senders.length > 0) gaps.push(el("p", {}, `${describeSenders(senders)}. ${advice}`));
   gaps.push(...nameList(`${plural(unfinished.length, "job is", "jobs are")} unfinished`, namesOf(unfinished)));
   gaps.push(...nameList(`${plural(cancelled.length, "job was", "jobs were")} cancelled`, namesOf(cancelled)));
   if (expired > 0) gaps.push(el("p", {}, describeExpired(expired)));

@@ -109,7 +109,7 @@ const lookUp = () => {
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      current.error = error.status === 404 ? "The leader is too old." : error.message;
+      current.error = error.message;
       if (error.isTransient && lookup === current) lookupTimer = setTimeout(lookUp, retryDelayMs);
     }
     current.pending = undefined;

@@ -52,14 +52,7 @@ const ofJob = job => ({
 });
 
 /** A page scans up to a million jobs, so reading more than one would keep the leader busy. @param {List} list */
-const readUnbatched = async list => {
-  try {
-    return await readJobs({ ...list, unbatched: "true" }, jobsPerState, () => false);
-  } catch (error) {
-    if (!(error instanceof ApiError) || !error.isFromOlderNode) throw error;
-    return readJobs(list, jobsPerState, () => false);
-  }
-};
+const readUnbatched = list => readJobs({ ...list, unbatched: "true" }, jobsPerState, () => false);
 
 /** Unfinished items first, then the newest. */
 const readWork = async () => {

@@ -24,7 +24,6 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
 {
     private const int MaxListed = 100;
 
-    /// <summary>An old leader lacks the route. That needs no <see cref="ProtocolGate"/>: the form warns of any failure.</summary>
     public static void Map(IEndpointRouteBuilder routes) => routes.MapGet("/dashboard/runs", ListAsync)
         .RequireScope("enqueue")
         .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync)
