@@ -430,7 +430,8 @@ public sealed class DashboardTests
         }
 
         Assert.Equal(
-            ["POST /transfer?to=10.0.0.1", "DELETE /members/10.0.0.2", "POST /members/10.0.0.4/release"], node.NodeChanges);
+            ["POST /transfer?to=10.0.0.1", "DELETE /members/10.0.0.2?ifUnreachable=true", "POST /members/10.0.0.4/release"],
+            node.NodeChanges);
 
         // Only a node that is sure to be the one that answers can be drained.
         node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { Role = "leader" }] };

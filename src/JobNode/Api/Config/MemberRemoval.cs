@@ -41,7 +41,7 @@ internal sealed class MemberRemoval(
     public async Task<IResult> ListCertificatesAsync(CancellationToken token) =>
         new JsonResponse((await ListNodesAsync(token)).SelectMany(node => node.Valid, CertificateView.Of).ToList());
 
-    public async Task<IResult> RemoveAsync(HttpContext http, string id)
+    public async Task<IResult> RemoveAsync(HttpContext http, string id, bool ifUnreachable)
     {
         KnownNode? found = KnownNode.Find(await ListNodesAsync(http.RequestAborted), id);
         NodeInfo? node = found?.Info;
@@ -55,6 +55,11 @@ internal sealed class MemberRemoval(
         IReadOnlyList<MemberStatus> nodes = (await status.DescribeAllAsync(http.RequestAborted)).Nodes;
         MemberStatus? listed = nodes.FirstOrDefault(each => each.Id == node?.Member.Id && each.Address == node.Member.Address);
         string? label = listed is null ? node?.Member.Name : Verdict.NameOf(listed);
+        if (ifUnreachable && node is { IsUnreachable: false })
+        {
+            return Problems.MembershipRefused($"{label} is back, so it was not removed.");
+        }
+
         EnrolledNode[] enrolled = found?.Certificates ?? [];
         if (node is { IsUnreachable: false } && (enrolled.Length == 0 || !MayCutOff(node)))
         {

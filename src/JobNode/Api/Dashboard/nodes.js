@@ -199,7 +199,8 @@ const actionsOf = node => {
       lines: ["It hands over its work and stops, and so does this page. Only its machine can start it again.", lossOf(node)],
     },
     remove: !node.alive && {
-      title: `Remove ${name} from the cluster?`, button: "Remove", method: "DELETE", path: `members/${member}`,
+      title: `Remove ${name} from the cluster?`, button: "Remove",
+      method: "DELETE", path: `members/${member}?ifUnreachable=true`,
       lines: ["Do this only if it is gone for good. It can come back only as a new node."],
     },
   };

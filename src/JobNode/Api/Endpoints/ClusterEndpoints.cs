@@ -1,6 +1,7 @@
 using JobNode.Api.Changes;
 using JobNode.Api.Config;
 using JobNode.Api.Limiting;
+using JobNode.Api.Parsing;
 using JobNode.Api.Proxying;
 using JobNode.Api.Status;
 using JobNode.Client.Api;
@@ -105,11 +106,13 @@ internal static class ClusterEndpoints
             .WithName("ReleaseMember")
             .WithSummary("Release a node from quarantine")
             .Produces<Done>();
-        routes.MapDelete("/members/{id}", (HttpContext http, string id, MemberRemoval removal) => removal.RemoveAsync(http, id))
+        routes.MapDelete("/members/{id}", (HttpContext http, string id, string? ifUnreachable, MemberRemoval removal) =>
+                removal.RemoveAsync(http, id, Query.ParseBool(ifUnreachable, "ifUnreachable", Problems.ParameterInvalid)))
             .RequireScope("admin")
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("RemoveMember")
             .WithSummary("Remove a permanently lost voter, or revoke a node that has joined with an invitation")
+            .WithDescription("With ifUnreachable=true, a node that is running is neither revoked nor removed.")
             .Produces<Done>();
         routes.MapGet(
                 "/certificates", (HttpContext http, MemberRemoval removal) => removal.ListCertificatesAsync(http.RequestAborted))
