@@ -121,4 +121,28 @@ public sealed class DashboardHashTests
             node.Jobs[^1] = node.Jobs[^1] with { Name = "file", Hash = hash };
         }
     }
+
+    [Fact]
+    public async Task A_verdict_goes_when_the_input_changes_and_the_last_input_is_the_one_that_is_checked()
+    {
+        using var folder = new UploadDirectory("right", "wrong");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        byte[] result = TestChain.Iterate("sha512", "the content of right"u8.ToArray(), 3);
+        node.AddJob("completed", 3, 1, null, Convert.ToHexStringLower(result));
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
+        ILocator message = open.Page.Locator("#check-message");
+        await open.Button("Verify result").ClickAsync();
+        await open.Field("Original file").SetInputFilesAsync(folder.PathOf("right"));
+        await open.Button("Verify").ClickAsync();
+        await Expect(message).ToHaveTextAsync("The result is correct.");
+
+        await open.Field("Original file").SetInputFilesAsync(folder.PathOf("wrong"));
+        await Expect(message).ToHaveTextAsync("The file wrong will be checked.");
+        await open.Page.Locator("#check-text").FillAsync("the content of right");
+        await Expect(message).ToHaveTextAsync("The text will be checked.");
+        await open.Button("Verify").ClickAsync();
+
+        await Expect(message).ToHaveTextAsync("The result is correct.");
+        open.AssertNoErrors();
+    }
 }

@@ -11,13 +11,34 @@ import { timeLeft } from "./estimate.js";
 
 const dialog = byId("check-dialog", HTMLDialogElement), bar = byId("check-progress", HTMLProgressElement);
 const fileInput = byId("check-file", HTMLInputElement), textInput = byId("check-text", HTMLTextAreaElement);
-const start = byId("check-start", HTMLButtonElement);
+const start = byId("check-start", HTMLButtonElement), message = byId("check-message");
 
 /** @type {Set<Worker>} */
 const workers = new Set();
+let generation = 0; // identifies the check in progress
+
 const stop = () => {
+  generation++;
   for (const worker of workers) worker.terminate();
   workers.clear();
+  bar.hidden = true;
+  start.disabled = false;
+};
+
+/** A verdict is about one input. The one that the user has given last takes the place of the other. */
+const showInput = () => {
+  const file = fileInput.files?.[0], typed = textInput.value === "" ? "" : "The text will be checked.";
+  stop();
+  message.className = "";
+  setText(message, file ? `The file ${file.name} will be checked.` : typed);
+};
+fileInput.onchange = () => {
+  textInput.value = "";
+  showInput();
+};
+textInput.oninput = () => {
+  fileInput.value = "";
+  showInput();
 };
 
 /** @param {Int32Array} digest */
@@ -73,12 +94,13 @@ const readProof = async job => {
 /**
  * Stops at the first piece that is found to differ.
  * @param {Job} job
+ * @param {Point[]} proof
  * @param {Blob} file
  * @param {(done: number) => void} onProgress
  * @returns {Promise<"correct" | "differs" | [Point, Point]>} or the ends of a wrong piece, if the proof starts with this file
  */
-const check = async (job, file, onProgress) => {
-  const proof = await readProof(job), first = newWorker(), { hash } = job;
+const check = async (job, proof, file, onProgress) => {
+  const first = newWorker(), { hash } = job;
   const digest = await compute(first, { hash, file }, onProgress);
   if (proof.length > 0 && proof[0].digest !== digest) return "differs";
   const end = { position: Number(job.iterations), digest: job.result ?? "" };
@@ -113,14 +135,12 @@ const describe = (outcome, file) => {
 
 /** @param {Job} job */
 export const openVerify = job => {
-  const message = byId("check-message");
-  setText(message, "");
+  showInput();
   setText(byId("check-command"), `jobnode verify FILE ${job.id}`);
-  bar.hidden = true;
-  start.disabled = false;
   byId("check").onsubmit = async event => {
     event.preventDefault();
     const file = fileInput.files?.[0], isEmpty = !file && textInput.value === "", startedAt = performance.now();
+    const current = generation;
     let done = 1;
     bar.value = 0;
     bar.hidden = false;
@@ -128,7 +148,9 @@ export const openVerify = job => {
     message.className = "";
     setText(message, "Reading the file …");
     try {
-      const outcome = await check(job, file ?? new Blob([textInput.value]), steps => {
+      const proof = await readProof(job);
+      if (current !== generation) return;
+      const outcome = await check(job, proof, file ?? new Blob([textInput.value]), steps => {
         done += steps;
         bar.value = done / Number(job.iterations);
         setText(message, timeLeft("verify", (performance.now() - startedAt) / 1000 * (Number(job.iterations) / done - 1)));
@@ -142,11 +164,10 @@ export const openVerify = job => {
       }
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
+      if (current !== generation) return;
       setText(message, error.message);
     }
     stop();
-    bar.hidden = true;
-    start.disabled = false;
   };
   dialog.showModal();
 };
