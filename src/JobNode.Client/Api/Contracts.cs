@@ -64,6 +64,7 @@ internal sealed record PulledJob(
 /// <param name="Secret">Whether its jobs belong to a time lock. No pull or list returns their results.</param>
 /// <param name="EndlessIterationsDone">Present if its progress says nothing, because it has an endless chain: the iterations
 /// that its jobs have done.</param>
+/// <param name="SupersededPending">Present if any of the superseded jobs are unfinished: their number.</param>
 internal sealed record BatchView(
     string Name,
     int Pending,
@@ -83,7 +84,8 @@ internal sealed record BatchView(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LastRunView? LastRun = null,
     int AwaitingRetry = 0,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Secret = false,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] double? EndlessIterationsDone = null)
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] double? EndlessIterationsDone = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] int SupersededPending = 0)
 {
     /// <summary>All jobs that were ever enqueued into the batch, and are not superseded.</summary>
     public long Total => Pending + Completed + Pulled + Cancelled + Expired;

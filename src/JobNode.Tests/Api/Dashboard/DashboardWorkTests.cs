@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using JobNode.Api;
+using JobNode.Tests.Api.Sending;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
@@ -201,6 +202,26 @@ public sealed class DashboardWorkTests
         IPage other = await open.Page.Context.NewPageAsync();
         await other.GotoAsync(node.Url);
         await Expect(other.GetByRole(AriaRole.Heading, new() { Level = 1 })).ToContainTextAsync("All is well");
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task Superseded_jobs_that_still_run_have_a_lasting_note_until_they_are_cancelled()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartIdleAsync();
+        await EarlierRunTests.SendAsync(cluster, "f", "f/1", "iterations=1e12");
+        await EarlierRunTests.SendAsync(cluster, "f", "f/1", "iterations=1", replaces: true);
+        await using OpenPage open = await Browser.OpenAsync($"{cluster.Api(0, "/")}#all?batch=mine");
+        await Expect(open.Page.Locator("#batch-superseded")).ToContainTextAsync("1 superseded job still runs");
+
+        await open.Link("My work").ClickAsync();
+        await Expect(open.Heading).ToHaveTextAsync("1 superseded job is unfinished.");
+        await open.Button("Cancel superseded jobs").ClickAsync();
+        await open.Button("Cancel 1 job").ClickAsync();
+
+        await Expect(open.Heading).ToHaveTextAsync("Nothing left to do.");
+        await Expect(open.Page.Locator("#own-superseded li")).ToHaveCountAsync(0);
         open.AssertNoErrors();
     }
 }

@@ -2,7 +2,7 @@
 import { ApiError, ownersOf, request, whyMissing } from "./api.js";
 import {
   batchStateOf, changeBatches, completedOf, expectedOf, isOffered, isUnfinished, offerResults, resultsOf,
-  showClientLinks, sizeOf, timeOf,
+  showClientLinks, showSuperseded, sizeOf, timeOf,
 } from "./batches.js";
 import {
   buttonsOf, byId, compact, el, formatTime, iterationsOf, parseJobs, plural, reconcile, setText, setTitle,
@@ -117,6 +117,7 @@ export const showBatch = (page, batch, expired, sample) => {
   bar.value = batch.progress;
   setText(byId("batch-detail"), detailOf(batch));
   showIncomplete(byId("batch-incomplete"), [batch]);
+  showSuperseded(byId("batch-superseded"), [batch]);
   showGaps(batch, Math.max(expired, batch.expired), sample);
 
   sums.disabled = resultsOf(batch) === 0;
@@ -129,5 +130,5 @@ export const showBatch = (page, batch, expired, sample) => {
     button.hidden = !isOffered(action, batch);
     button.onclick = () => changeBatches(action, [batch]);
   }
-  byId("batch-sign-in").hidden = batch.pending === 0;
+  byId("batch-sign-in").hidden = batch.pending === 0 && !batch.supersededPending;
 };

@@ -29,6 +29,7 @@ import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js
  * @property {import("./senders.js").Sender[]} senders those that have more to send
  * @property {number} expired
  * @property {number} [superseded] jobs that no other figure counts
+ * @property {number} [supersededPending] those of them that are unfinished
  * @property {import("./results.js").LastRun} [lastRun]
  * @property {string | null} enqueuedAt
  * @property {boolean} [secret] whether its jobs belong to a time lock
@@ -184,6 +185,18 @@ const filterOf = (action, batch) => {
 /** @param {Action} action @param {Batch[]} batches */
 export const changeBatches = (action, batches) =>
   confirmBulk(action, batches.map(batch => filterOf(action, batch)), warnOfOthers(batches.map(clientOf)));
+
+/** Warns of superseded jobs that still take lanes. @param {HTMLElement} list @param {Batch[]} batches */
+export const showSuperseded = (list, batches) => reconcile(list, batches.filter(batch => batch.supersededPending), keyOf, () => {
+  const text = el("p"), cancel = el("button", { type: "button" }, "Cancel superseded jobs");
+  return bind(el("li", {}, text, cancel), (/** @type {Batch} */ batch) => {
+    const jobs = plural(batch.supersededPending ?? 0, "superseded job still runs or is", "superseded jobs still run or are");
+    const client = clientOf(batch);
+    setText(text, `Batch ${batch.name}: ${jobs} queued.`);
+    cancel.hidden = !mayChange(batch.part ? { client } : batch);
+    cancel.onclick = () => confirmBulk("cancel", [{ state: "superseded", batch: batch.name, client }], warnOfOthers([client]));
+  });
+});
 
 /** @param {HTMLElement} parent @param {string[]} clients */
 export const showClientLinks = (parent, clients) => {

@@ -21,7 +21,7 @@ import { escapePath, shorten } from "./names.js";
  * @typedef {{ id?: string, replayed?: boolean, warning?: string, continuedFrom?: number, status?: number }} Answer a line
  *   of the response
  * @typedef {{ run?: string, client?: string, warning?: string }} Start see RunView in Contracts.cs
- * @typedef {{ warning?: string, superseded?: number, supersededPending?: number, leftInOtherRun?: number,
+ * @typedef {{ warning?: string, superseded?: number, leftInOtherRun?: number,
  *   lastRun?: import("./results.js").LastRun }} Finish likewise
  */
 

@@ -1,7 +1,6 @@
 // The rows that show the progress and outcome of each run.
 import { caller, otherNames, request } from "./api.js";
 import { announce, byId, compact, el, nameList, newKey, plural, setMessage, setText, unsavedWork } from "./common.js";
-import { confirmBulk } from "./confirm.js";
 import { findInterrupted, rememberRun } from "./earlier.js";
 import { isStale, timeLeft } from "./estimate.js";
 import { escapePath, isShortened, shorten } from "./names.js";
@@ -50,15 +49,12 @@ const outcomeOf = items => {
 
 /** What a finished run has changed about its batch's list. @param {Run} run */
 const changesOf = ({ source, replaces, fields: { batch }, start: { client }, finish }) => {
-  const { superseded = 0, supersededPending = 0, leftInOtherRun = 0, lastRun } = finish;
-  const onclick = () => confirmBulk("cancel", [{ state: "superseded", batch, client }]);
+  const { superseded = 0, leftInOtherRun = 0, lastRun } = finish;
   const loss = `${plural(superseded, "job is", "jobs are")} superseded, and no longer in the batch's list.`;
   return [
     superseded > 0 && el("p", {}, replaces ? `This replaces all that you had in the batch: ${loss} `
       : `This replaces what was sent as ${source} before: ${loss} If that was a different folder, send it to another batch. `,
     el("a", { href: hrefOf({ view: "superseded", batch, client }) }, "Show superseded jobs")),
-    supersededPending > 0 && el("p", {}, `${plural(supersededPending, "superseded job is", "superseded jobs are")} unfinished. `,
-      el("button", { type: "button", className: "link", "data-needs": "cancel", onclick }, "Cancel superseded jobs")),
     leftInOtherRun > 0 && el("p", {}, `The batch still lists ${plural(leftInOtherRun, "other job")} besides `
       + `${lastRun ? `the ${lastRun.sent.toLocaleString("en")}` : "those"} of this run. `
       + "To list only these files, send them again with “Replace all that I have”."),

@@ -2,6 +2,7 @@
 import { ApiError, caller, mayEnqueue, ownNames } from "./api.js";
 import {
   batchColumns, batchStateOf, byUrgency, completedOf, isPaused, isUnfinished, keyOf, makeBatchRow, readBatches, resultsOf,
+  showSuperseded,
 } from "./batches.js";
 import { byId, listOf, nameOrId, plural, reconcile, setText, setTitle } from "./common.js";
 import { about, isStale, steady } from "./estimate.js";
@@ -79,11 +80,11 @@ const headlineOf = work => {
   return `${estimate[0].toUpperCase()}${estimate.slice(1)} left${running.length < open.length ? ", some paused" : ""}`;
 };
 
-/** @param {Work[]} work @param {boolean} hasIncomplete whether a batch's sender has stopped */
-const toneOf = (work, hasIncomplete) => {
+/** @param {Work[]} work @param {boolean} hasWarning about a batch */
+const toneOf = (work, hasWarning) => {
   const open = work.filter(each => each.isOpen);
   const isAllPaused = open.length > 0 && open.every(each => each.isPaused);
-  if (hasIncomplete || isAllPaused) return "wait";
+  if (hasWarning || isAllPaused) return "wait";
   return work.length > 0 && open.length === 0 ? "good" : "";
 };
 
@@ -127,15 +128,18 @@ const refresh = async () => {
 /** @param {Work[]} work @param {Batch[]} batches @param {Job[]} jobs */
 const show = (work, batches, jobs) => {
   const incomplete = batches.filter(batch => stoppedOf(batch).length > 0), isBusy = work.some(each => each.isOpen);
-  const sentences = [];
-  if (isBusy || incomplete.length === 0) sentences.push(headlineOf(work));
-  if (incomplete.length > 0) sentences.push(`${plural(incomplete.length, "batch is", "batches are")} incomplete`);
-  const headline = sentences.join(". ");
+  const superseded = batches.reduce((sum, batch) => sum + (batch.supersededPending ?? 0), 0);
+  const warnings = [
+    incomplete.length > 0 && `${plural(incomplete.length, "batch is", "batches are")} incomplete`,
+    superseded > 0 && `${plural(superseded, "superseded job is", "superseded jobs are")} unfinished`,
+  ].filter(Boolean);
+  const headline = [...isBusy || warnings.length === 0 ? [headlineOf(work)] : [], ...warnings].join(". ");
   setText(byId("work-headline"), `${headline}.`);
-  byId("work-headline").className = toneOf(work, incomplete.length > 0);
+  byId("work-headline").className = toneOf(work, warnings.length > 0);
+  showSuperseded(byId("own-superseded"), batches);
   showIncomplete(byId("own-incomplete"), incomplete.slice(0, limit));
   setText(byId("work-message"), messageOf(batches, jobs));
-  byId("work-sign-in").hidden = !isBusy;
+  byId("work-sign-in").hidden = !isBusy && superseded === 0;
   document.body.classList.toggle("no-work", work.length === 0);
   const { view, sort } = route();
   if (view === "work") setTitle(headline);

@@ -159,7 +159,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             parts.Aggregate(default(ListCounts), (sum, part) => sum + part.Counts).ToLastRunView(),
             parts.Sum(part => part.View.AwaitingRetry),
             Array.Exists(parts, part => part.View.Secret),
-            EndlessIterationsDone: pending > 0 && iterations >= Limits.MinEndlessIterations ? done : null);
+            EndlessIterationsDone: pending > 0 && iterations >= Limits.MinEndlessIterations ? done : null,
+            SupersededPending: parts.Sum(part => part.View.SupersededPending));
 
         // Cancelled jobs, and files that are announced but not sent yet, count as not done.
         long expected = Math.Max(1, Math.Max(batch.Total, senders.Sum(sender => sender.Files)));
@@ -292,7 +293,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             Expired: listed.Evicted.Unpulled,
             Superseded: listed.Superseded.Retained,
             AwaitingRetry: tables.Deliveries.Leases.Retries.Count(key, clientNumber),
-            Secret: tables.SecretBatches.Contains(key));
+            Secret: tables.SecretBatches.Contains(key),
+            SupersededPending: listed.Superseded[JobState.Pending]);
         double done = listed.IterationsDone
             + unsaved.Where(job => clientNumber is null || job.ClientNumber == clientNumber).Sum(job => job.Iterations);
         return new Part(view, done, listed.Iterations, totals.LastCompletedMs, totals.LastCancelledMs)
