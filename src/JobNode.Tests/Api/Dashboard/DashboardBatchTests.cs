@@ -289,4 +289,31 @@ public sealed class DashboardBatchTests
         await open.Button("Pull").ClickAsync();
         await Expect(open.Dialog).ToContainTextAsync("of bob");
     }
+
+    [Fact]
+    public async Task Results_that_were_saved_or_dismissed_are_not_part_of_the_next_pull()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#completed");
+        await open.Button("Download").ClickAsync();
+        await open.Page.GetByText("Pull results from the queue").ClickAsync();
+        await PullAsync("first");
+        await open.SaveAsync("Save as JSON");
+
+        await PullAsync("second");
+        Assert.DoesNotContain("first", await open.DownloadAsync("Save as JSON"));
+        await open.Button("Close").ClickAsync();
+        await open.Button("Download").ClickAsync();
+
+        await Expect(open.Page.Locator("#pulled li")).ToHaveCountAsync(0);
+        await Expect(open.Button("Save as JSON")).ToBeHiddenAsync();
+
+        async Task PullAsync(string name)
+        {
+            node.AddJob("completed", 3, 1, null, "00");
+            node.Jobs[^1] = node.Jobs[^1] with { Name = name, Client = "anna" };
+            await open.Button("Pull").ClickAsync();
+            await Expect(open.Page.Locator("#pulled span")).ToHaveTextAsync([name]);
+        }
+    }
 }

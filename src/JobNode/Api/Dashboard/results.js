@@ -306,6 +306,13 @@ for (const button of buttonsOf(dialog, "[data-format]")) {
 /** @type {string[]} */
 const pulls = [];
 let unsaved = 0, isWarned = false;
+
+const forgetPulls = () => {
+  pulls.length = unsaved = 0;
+  byId("pulled").replaceChildren();
+  byId("save").hidden = true;
+};
+
 /** @type {{ path: string, key: string } | null} */
 let pendingPull = null;
 byId("pull").onsubmit = async event => {
@@ -319,6 +326,7 @@ byId("pull").onsubmit = async event => {
     pendingPull = null;
     /** @type {{ id: string, name?: string, result: string, proof?: boolean }[]} */
     const jobs = JSON.parse(text);
+    if (unsaved === 0) forgetPulls(); // a file has what was pulled since the last one
     if (jobs.length > 0) pulls.push(text.trim().slice(1, -1));
     unsaved += jobs.length;
     isWarned = false;
@@ -356,6 +364,8 @@ const close = event => {
     return;
   }
   isWarned = false;
+  forgetPulls();
+  if (!pendingPull) setText(byId("pull-error"), "");
   dialog.close();
 };
 unsavedWork.push(() => pendingPull || unsaved > 0);
