@@ -119,6 +119,25 @@ public sealed class DashboardFormTests
         open.AssertNoErrors();
     }
 
+    [Theory]
+    [InlineData("x1.txt", "sa/␛09/x1.txt")]
+    [InlineData("1.txt", "1.txt")]
+    public async Task Send_again_gives_a_file_of_a_folder_its_old_name_and_any_other_file_its_own(string file, string name)
+    {
+        using var folder = new UploadDirectory(file);
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.AddJob("cancelled", 3, 0, null);
+        node.Jobs[0] = node.Jobs[0] with { Name = "sa/␛09/x1.txt", Batch = "sa" };
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
+
+        await open.Button("Send again").ClickAsync();
+        await open.ChooseAsync("Choose files", folder.PathOf(file));
+        await open.Button("Send").ClickAsync();
+
+        await Expect(open.Page.Locator("#announcer")).ToContainTextAsync("1 file sent.");
+        Assert.Equal((name, "sa"), (node.Jobs[^1].Name, node.Jobs[^1].Batch));
+    }
+
     internal static async Task<IReadOnlyList<JobView>> ListAsync(ClusterUnderTest cluster) =>
         (await cluster.RequestAsync(HttpMethod.Get, 0, "/jobs?order=first-sent", ApiJson.Default.JobPage)).Jobs;
 }

@@ -9,6 +9,7 @@ import { escapePath, shorten } from "./names.js";
  * @typedef {object} Item a file, or typed text
  * @property {string} path relative to the dropped folder's parent
  * @property {Blob | null} body null if it could not be listed
+ * @property {string} [name] of its job, as the cluster stores it, if that is not derived from the path
  * @property {string} [key] an idempotency key that replaces the derived one, so that the job is a new one
  * @property {string} [digest] kept for the next attempt
  * @property {string} [id] of its job, unless it was uploaded alone
@@ -279,7 +280,7 @@ export class Run {
 
   /** The fields that identify a file. @param {Item} item */
   #identityOf(item) {
-    const path = escapePath(item.path), name = shorten(path);
+    const path = escapePath(item.path), name = item.name ?? shorten(path);
     return { name, ...name !== path && !item.key && { path } };
   }
 

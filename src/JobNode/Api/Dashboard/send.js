@@ -4,7 +4,7 @@ import { onChosen } from "./choose.js";
 import { byId, el, formatTime, iterationsOf, newKey, plural, reconcile, setMessage, setText } from "./common.js";
 import { describeRun, fetchRuns, fieldsOf, findInterrupted, interruptedRuns, isSame } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
-import { sortByBytes, sourceOf } from "./names.js";
+import { escapePath, sortByBytes, sourceOf } from "./names.js";
 import { navigate } from "./route.js";
 import { isInFolder } from "./run.js";
 import { readToken } from "./token.js";
@@ -37,7 +37,8 @@ const replace = byId("replace", HTMLInputElement), note = byId("earlier-run");
 /** The files, held until the form is submitted. @type {Item[]} */
 let chosen = [];
 let source = ""; // of the chosen files, if an earlier run may have sent them
-let isAgain = false; // the files get new jobs, even if the cluster has theirs
+/** The job to send again. The files then get new jobs, even if the cluster has theirs. @type {Job | undefined} */
+let again;
 /** The user's settings, while the form has those of the sample or of a job to send again. @type {Fields | undefined} */
 let ownFields;
 let draft = ""; // the text that the sample has taken the place of
@@ -207,8 +208,8 @@ const reset = () => {
   if (textInput.value === sampleText) textInput.value = draft;
   chosen = [];
   batch.value = source = draft = "";
-  replace.checked = isAgain = false;
-  ownFields = undefined;
+  replace.checked = false;
+  ownFields = again = undefined;
   attempt = null;
   generation++;
 };
@@ -223,23 +224,26 @@ const sourceOfFiles = files => sourceOf(rootsOf(files.some(isInFolder) ? files.f
 onChosen((items, folder, resumedBatch) => {
   chosen = [...chosen, ...items];
   if (chosen.length === 0) return open(`There are no files in ${folder || "this folder"}.`);
-  if (!isAgain) {
+  if (!again) {
     source = sourceOfFiles(chosen);
     batch.value ||= resumedBatch ?? folder;
   }
+  // The browser does not tell the folder of a file that is chosen alone.
+  if (again?.name?.endsWith(`/${escapePath(chosen[0].path)}`)) chosen[0].name = again.name;
   const resumed = resumedBatch && findInterrupted(source, resumedBatch);
   if (resumed) useSettings(resumed);
   const roots = rootsOf(chosen);
   const hasText = textInput.value !== "" && textInput.value !== sampleText;
   const hint = hasText ? " Your text is not sent now: it stays in the form for the next job." : "";
-  open(`${roots.length === 1 ? `${roots[0]}: ` : ""}${plural(chosen.length, "file")}, ${bytes(totalOf(chosen))}.${hint}`);
+  const title = roots.length === 1 ? `${chosen[0].name ?? roots[0]}: ` : "";
+  open(`${title}${plural(chosen.length, "file")}, ${bytes(totalOf(chosen))}.${hint}`);
 });
 
 /** @param {Job} job */
 export const sendAgain = job => {
   ownFields = readFields(iterations.value);
   writeFields(fieldsOf(job));
-  isAgain = true;
+  again = job;
   if (job.name === sampleName) return openSample();
   if (job.name === null) return open("The cluster does not keep a job's data: choose the file or type the text again.");
   if (!job.name.startsWith(textName)) return open(`The cluster does not keep files: choose ${job.name} again.`);
@@ -285,7 +289,7 @@ form.onsubmit = async event => {
   const name = text === sampleText ? sampleName : textName + formatTime(Date.now());
   /** @type {Item[]} */
   const items = text === "" ? sortByBytes(chosen, file => file.path) : [{ path: name, body: new Blob([text]) }];
-  if (isAgain || text !== "") for (const item of items) item.key = newKey();
+  if (again || text !== "") for (const item of items) item.key = newKey();
   const fields = readFields();
   const sent = upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]), replace.checked);
   localStorage.setItem(hasSentKey, "1");
