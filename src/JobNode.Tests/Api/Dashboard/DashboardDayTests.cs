@@ -37,49 +37,26 @@ public sealed class DashboardDayTests
     }
 
     [Fact]
-    public async Task An_open_list_gets_the_nodes_new_events_within_a_minute_and_none_twice()
+    public async Task An_open_list_has_the_nodes_events_and_none_that_the_page_has_derived_from_the_status()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         EventView past = new(Iso(DateTime.UtcNow.AddHours(-1)), "request", "", "anna started a backup", "10.0.0.1:5000");
         node.EventsResponse = new([past], []);
         await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#events");
         await open.Page.Clock.InstallAsync();
-        await open.Page.ReloadAsync();
-        ILocator events = open.Page.Locator("#events li");
-        await Expect(events).ToHaveCountAsync(1);
-        node.Lose(quorum: false);
-        await Expect(events).ToHaveCountAsync(2);
+        ILocator events = open.Page.Locator("#events li > span");
+        await Expect(events).ToHaveTextAsync([past.Text]);
 
-        string now = Iso(DateTime.UtcNow.AddSeconds(30));
-        EventView lost = past with { Time = now, Kind = "lost", Text = "10.0.0.2:5000 is unreachable" };
-        node.EventsResponse = new([past, lost, past with { Time = now, Text = "bob cancelled 3 jobs" }], []);
-        await open.Page.Clock.FastForwardAsync("00:59");
+        // A new leader has not heard of every node yet.
+        node.Status = node.Status with { Nodes = [node.Status.Nodes[0], node.Status.Nodes[2]] };
+        await Expect(open.Page.Locator("#nodes li")).ToHaveCountAsync(2);
+        EventView down = past with { Time = Iso(DateTime.UtcNow), Kind = "down", Text = "Status: Stopped." };
+        node.EventsResponse = new([past, down], []);
+        await open.Page.Clock.FastForwardAsync("00:04");
 
-        await Expect(events).ToContainTextAsync(["bob cancelled 3 jobs", lost.Text, past.Text]);
-        await Expect(events).ToHaveCountAsync(3);
+        await Expect(events).ToHaveTextAsync([down.Text, past.Text]);
+        await Expect(open.Page.Locator("#chart text.bad")).ToHaveTextAsync("stopped");
         open.AssertNoErrors();
-    }
-
-    [Fact]
-    public async Task An_outage_that_the_page_has_seen_is_listed_once()
-    {
-        await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#events");
-
-        // With a reload, the awaited response could still be that of the first load.
-        await open.Page.GotoAsync("about:blank");
-        await open.Page.Clock.InstallAsync();
-        await open.Page.RunAndWaitForResponseAsync(() => open.Page.GotoAsync($"{node.Url}/#events"), "**/events");
-        ILocator events = open.Page.Locator("#events");
-        node.Lose(quorum: true);
-        await Expect(events).ToContainTextAsync("The cluster stopped");
-
-        EventView down = new(Iso(DateTime.UtcNow.AddSeconds(30)), "down", "", "Status: Stopped.", "10.0.0.1:5000");
-        node.EventsResponse = new([down, down with { Kind = "request", Text = "bob cancelled 3 jobs" }], []);
-        await open.Page.Clock.FastForwardAsync("00:59");
-
-        await Expect(events).ToContainTextAsync("bob cancelled 3 jobs");
-        await Expect(events).Not.ToContainTextAsync(down.Text);
     }
 
     [Fact]

@@ -214,7 +214,6 @@ public sealed class DashboardTests
         node.Lose(quorum: false);
         await Expect(open.Heading).ToContainTextAsync("One more failure stops the cluster.");
         await Expect(open.Heading).ToHaveClassAsync("wait urgent");
-        await Expect(open.Page.Locator("#chart text.bad")).ToHaveTextAsync("10.0.0.2:5000 unreachable");
 
         await open.Link("My work").ClickAsync();
         await Expect(open.Work("night/1")).ToBeVisibleAsync();
@@ -236,14 +235,6 @@ public sealed class DashboardTests
         await open.Button("Close").ClickAsync();
         await using FakeCluster again = await FakeCluster.StartAsync(port);
         await Expect(open.Heading).ToContainTextAsync("All is well");
-
-        await open.Button("Events").ClickAsync();
-        await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Events" }).GetByRole(AriaRole.Listitem))
-            .ToContainTextAsync(
-            [
-                "The cluster has recovered", "This node is unreachable", "The cluster has recovered",
-                "10.0.0.2:5000 is back", "The cluster stopped", "10.0.0.2:5000 is unreachable",
-            ]);
         open.AssertNoErrors();
     }
 

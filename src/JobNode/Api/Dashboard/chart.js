@@ -5,7 +5,7 @@ import { announce, byId, compact, formatTime, plural, setText } from "./common.j
 /**
  * @typedef {{ at: number, rate: number | null, jobs?: number, nodes?: number }} Sample the rate is null while it is unknown.
  *   Only the node's minutes have jobs and nodes.
- * @typedef {{ at: number, text: string, tone: string, label: string, kind?: string }} Event only the node's have a kind
+ * @typedef {{ at: number, text: string, tone: string, label: string, kind: string }} Event
  */
 
 const minuteMs = 60000, windowMs = 15 * minuteMs, dayMs = 24 * 60 * minuteMs;
@@ -28,20 +28,15 @@ let highlighted;
 /** Where the pointer or the arrow keys are, from 0 at the left to 1. @type {number | null} */
 let cursor = null;
 
-/** @param {string} text @param {string} [tone] @param {string} [label] shown in the chart */
-export const addEvent = (text, tone = "", label = "") => {
-  events.push({ at: Date.now(), text, tone, label });
-  if (events.length > 200) events.shift();
-};
-
 /** @param {number | null} rate */
 export const sample = rate => {
   samples = [...recent(samples), { at: Date.now(), rate }];
   draw();
 };
 
-/** @param {Sample[]} history `at` is the start of the minute */
-export const setMinutes = history => {
+/** @param {Event[]} latest @param {Sample[]} history `at` is the start of the minute */
+export const setHistory = (latest, history) => {
+  events.splice(0, events.length, ...latest);
   minutes = history.map(minute => ({ ...minute, at: minute.at + minuteMs / 2 }));
   draw();
 };

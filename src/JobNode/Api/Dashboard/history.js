@@ -1,39 +1,45 @@
-// Polls the cluster's 24-hour history (GET /events), for the events and rates that this page did not observe.
+// Polls the cluster's 24-hour history (GET /events), for the chart and the list of events.
 import { ApiError, request } from "./api.js";
-import { events, setMinutes } from "./chart.js";
+import { setHistory } from "./chart.js";
+import { route } from "./route.js";
 
-const refreshMs = 45000, retryMs = 5000;
-const suspendedMs = 180000; // a hidden tab still runs its timers once a minute
+const idleIntervalMs = 45000, activeIntervalMs = 4000;
+const activeMs = 15000; // the node records a change only once it has lasted a few seconds
 /** @type {Record<string, string>} */
-const tones = { lost: "bad", refusing: "bad", down: "bad", returned: "good", accepting: "good", well: "good" };
+const tones = {
+  lost: "bad", refusing: "bad", down: "bad", halted: "bad", concern: "wait", returned: "good", accepting: "good", well: "good",
+};
 
-/** The kinds of events that page.js derives from the status, without waiting for this poll. */
-const detectedKinds = ["joined", "lost", "returned", "left", "leader", "down"];
+let lastState = "", changedAt = 0, readAt = 0, isReading = false;
 
-let openedAt = 0, readAt = 0;
-/** The times that page.js has missed: before the page was opened, and while the tab was suspended. @type {number[][]} */
-const gaps = [];
+/** What the chart says above an event. @param {string} kind @param {string} text */
+const labelOf = (kind, text) => {
+  if (kind === "down") return "stopped";
+  return kind === "lost" || kind === "returned" ? text : "";
+};
 
-/** Starts polling. Call it once the node accepts the page's token. */
-export const pollHistory = async () => {
-  openedAt ||= Date.now();
+/**
+ * Reads the history if that is due: often while its list is on display, or after a change. Call it after each status.
+ * @param {string} state differs from the last one if the cluster has changed
+ */
+export const followHistory = async state => {
+  if (lastState && state !== lastState) changedAt = Date.now();
+  lastState = state;
+  const isActive = (route().view === "events" && !document.hidden) || Date.now() - changedAt < activeMs;
+  if (isReading || Date.now() - readAt < (isActive ? activeIntervalMs : idleIntervalMs)) return;
+  isReading = true;
   try {
     /** @type {{ events: { time: string, kind: string, text: string }[], minutes: Record<string, any>[] }} */
-    const response = JSON.parse(await request("GET", "events"));
-    const minutes = response.minutes.map(minute => ({
-      at: Date.parse(minute.time), jobs: minute.pending + minute.running, rate: minute.iterationsPerSecond, nodes: minute.nodes,
-    }));
-
-    if (Date.now() - readAt > suspendedMs) gaps.push([readAt, readAt > 0 ? Date.now() : openedAt]);
-    const missed = response.events.map(({ time, kind, text }) => ({
-      at: Date.parse(time), kind, text, tone: tones[kind] ?? "", label: kind === "lost" || kind === "returned" ? text : "",
-    })).filter(({ at, kind }) => !detectedKinds.includes(kind) || gaps.some(([from, to]) => from < at && at < to));
-    const detected = events.filter(event => !event.kind);
-    events.splice(0, events.length, ...[...missed, ...detected].sort((one, other) => one.at - other.at));
-    readAt = Date.now();
-    setMinutes(minutes);
+    const { events, minutes } = JSON.parse(await request("GET", "events"));
+    setHistory(
+      events.map(({ time, kind, text }) =>
+        ({ at: Date.parse(time), kind, text, tone: tones[kind] ?? "", label: labelOf(kind, text) })),
+      minutes.map(({ time, pending, running, iterationsPerSecond: rate, nodes }) =>
+        ({ at: Date.parse(time), jobs: pending + running, rate, nodes })));
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
+    changedAt = Date.now(); // so that it is soon tried again
   }
-  setTimeout(pollHistory, readAt > 0 ? refreshMs : retryMs);
+  readAt = Date.now();
+  isReading = false;
 };

@@ -56,9 +56,6 @@ const isReachable = node => nameOf(node) === node.apiAddress;
 export const isOffered = node => node.alive && isReachable(node) && !node.computeOnly;
 
 /** @param {Node} node */
-export const downLabel = node => node.draining ? "stopped" : "unreachable";
-
-/** @param {Node} node */
 const toneOf = node => {
   if (node.quarantine || !node.alive) return "bad";
   const needsAttention = node.failure || node.draining || node.warnings.length > 0;
@@ -68,7 +65,7 @@ const toneOf = node => {
 /** Describes the node's state, or returns "" if there is nothing to say. @param {Node} node */
 const stateOf = node => {
   if (node.quarantine) return "quarantined";
-  if (!node.alive) return downLabel(node);
+  if (!node.alive) return node.draining ? "stopped" : "unreachable";
   if (node.failure) return "failing";
   if (node.draining) return "draining";
   return isUnknown ? "no quorum" : "";

@@ -1,15 +1,12 @@
-// Entry point and cluster overview: health summary, four figures, and the nodes. Polls GET /status and derives events from the
-// differences between consecutive responses.
-import {
-  announce, byId, compact, duration, el, formatTime, reconcile, setMessage, setText, setTitle, withLinks,
-} from "./common.js";
+// Entry point and cluster overview: health summary, four figures, and the nodes. Polls GET /status.
+import { byId, compact, duration, el, formatTime, reconcile, setMessage, setText, setTitle, withLinks } from "./common.js";
 import { ApiError, caller, curlExample, mayEnqueue, readCaller, request, setStopped } from "./api.js";
-import { addEvent, sample } from "./chart.js";
+import { sample } from "./chart.js";
 import { isStale, setStale, steady } from "./estimate.js";
 import "./focus.js";
-import { pollHistory } from "./history.js";
+import { followHistory } from "./history.js";
 import { pollJobs, showCounts } from "./jobs.js";
-import { downLabel, isOffered, nameOf, showNodes, showQuarantines } from "./nodes.js";
+import { isOffered, nameOf, showNodes, showQuarantines } from "./nodes.js";
 import "./sections.js";
 import { isDefaultList, onRoute, route, sectionOf, setDefaultView } from "./route.js";
 import { isSender } from "./send.js";
@@ -45,19 +42,17 @@ const tones = { well: "good", concern: "wait", down: "bad" };
 
 /** @type {Status} */
 let status;
-/** The baseline for the next diff. @type {Status | undefined} */
-let baseline;
 let respondedAt = 0; // time of the last status response
 let latencyMs = 0; // latency of that response
 /** Why the last request failed; null if it succeeded, or is merely slow. @type {ApiError | null} */
 let failure = null;
-let isAvailable = true;
 /** The work on display, and what it was worded for. */
 let heldWork = { key: "", text: "" };
 
 const staleMs = () => Date.now() - respondedAt;
 const isSlow = () => staleMs() > Math.max(graceMs, 2 * latencyMs);
 const isUnreachable = () => failure !== null && staleMs() > graceMs;
+const isAvailable = () => !isUnreachable() && status.verdict.health !== "down";
 
 /** @returns {Verdict} */
 const describeFailure = () => {
@@ -138,9 +133,9 @@ const showFigures = rate => {
 
 const show = () => {
   const verdict = currentVerdict();
-  const rate = isAvailable ? status.iterationsPerSecondNow : null;
+  const rate = isAvailable() ? status.iterationsPerSecondNow : null;
   showVerdict(verdict);
-  setStale(!isAvailable || status.queue.lastKnown);
+  setStale(!isAvailable() || status.queue.lastKnown);
   for (const part of ["figures", "jobs", "batches", "batch-card", "my-work", "job"]) {
     byId(part).classList.toggle("stale", isStale());
   }
@@ -159,54 +154,13 @@ const showWelcome = () => {
   if (!status) return;
   const { pending, running, completed, pulled, cancelled, lastKnown } = status.queue;
   const isEmpty = !lastKnown && pending + running + completed + pulled + cancelled === 0;
-  document.body.classList.toggle("no-jobs", isEmpty && isAvailable && isDefaultList() && mayEnqueue());
+  document.body.classList.toggle("no-jobs", isEmpty && isAvailable() && isDefaultList() && mayEnqueue());
   setText(byId("curl"), curlExample());
 };
 onRoute(showWelcome);
 
-/** @param {string} text @param {string} [tone] @param {string} [label] shown in the chart */
-const report = (text, tone, label) => {
-  addEvent(text, tone, label);
-  if (sectionOf(route()) === "cluster") announce(text);
-};
-
-const diffNodes = () => {
-  // Node liveness is unknown during an election.
-  if (status.leader === null && status.verdict.health !== "down") return;
-  const before = baseline ?? status, old = new Map(before.nodes.map(node => [node.address, node]));
-  baseline = status;
-  const leader = status.nodes.find(node => node.role === "leader" && node.apiAddress === status.leader);
-  // Several nodes may have the leader's API address, and a new leader's is unknown until its first report.
-  if (leader && (before.leader !== status.leader || old.get(leader.address)?.role !== "leader")) {
-    report(`${nameOf(leader)} is now the leader`);
-  }
-  for (const node of status.nodes) {
-    const name = nameOf(node), was = old.get(node.address);
-    if (!was) report(`${name} joined`);
-    if (was?.alive && !node.alive) {
-      report(`${name} ${node.draining ? "has stopped" : "is unreachable"}`, "bad", `${name} ${downLabel(node)}`);
-    }
-    if (was?.alive === false && node.alive) report(`${name} is back`, "good", `${name} back`);
-    if (node.failure && !was?.failure) report(`${name} restarted after a failure: ${node.failure}`, "bad", `${name} failing`);
-    if (node.draining && !was?.draining) report(`${name} is draining`);
-    if (node.quarantine && !was?.quarantine) report(`${name} is quarantined: ${node.quarantine}`, "bad", `${name} faulty`);
-    old.delete(node.address);
-  }
-  for (const node of old.values()) report(`${nameOf(node)} left the cluster`);
-};
-
-const diffAvailability = () => {
-  const available = !isUnreachable() && status.verdict.health !== "down";
-  if (available === isAvailable) return;
-  isAvailable = available;
-  if (available) report("The cluster has recovered", "good", "recovered");
-  else if (!isUnreachable()) report("The cluster stopped: it has no quorum", "bad", "stopped");
-  else report("This node is unreachable from this browser", "bad", "unreachable");
-};
-
 const update = () => {
   if (status) {
-    diffAvailability();
     show();
   } else if (staleMs() > graceMs && !byId("reason").textContent) {
     setText(byId("reason"), "No response yet. The connection is slow, or the node is busy.");
@@ -224,10 +178,8 @@ const poll = async () => {
     latencyMs = respondedAt - sentAt;
     failure = null;
     setStopped(status.leader === null && status.verdict.health === "down");
-    if (isFirst) isAvailable = status.verdict.health !== "down"; // an outage that began earlier is not an event of now
     if (isFirst && isSender()) setDefaultView("home", "work");
-    if (isFirst) pollHistory();
-    diffNodes();
+    followHistory([status.verdict.health, status.leader, ...status.nodes.map(node => node.alive)].join());
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     if (status && error.status === 401) return startOver();
