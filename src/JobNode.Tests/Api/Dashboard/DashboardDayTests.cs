@@ -102,5 +102,25 @@ public sealed class DashboardDayTests
             corners.Zip(corners.Skip(1)), line => line.First[0] != line.Second[0] && line.First[1] != line.Second[1]);
     }
 
+    [Theory]
+    [InlineData(10, 50, 2)]
+    [InlineData(40, 80, 2)]
+    [InlineData(0, 120, 1)] // the other nodes have recorded these minutes, so only the observer was cut off
+    public async Task An_outage_of_less_than_a_minute_is_a_gap_in_the_chart_of_a_new_page(int from, int to, int lines)
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        DateTime start = DateTime.UtcNow.AddMinutes(-10);
+        EventView down = new(Iso(start.AddSeconds(60 + from)), "down", "", "Status: Stopped.", "10.0.0.1:5000");
+        node.EventsResponse = new(
+            [down, down with { Time = Iso(start.AddSeconds(60 + to)), Kind = "well", Text = "Status: All is well." }],
+            [.. Enumerable.Range(0, 4).Select(i => new MinuteView(Iso(start.AddMinutes(i)), 0, 1, 0, 90e6, 3))]);
+
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+
+        await Expect(open.Page.Locator("#chart-caption")).ToHaveTextAsync("peak 90 M/s");
+        Assert.Equal(lines, await open.Page.Locator("#chart").EvaluateAsync<int>(
+            "chart => [...chart.querySelectorAll('.rate')].filter(line => line.getBBox().x < chart.clientWidth / 2).length"));
+    }
+
     private static string Iso(DateTime time) => time.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'");
 }

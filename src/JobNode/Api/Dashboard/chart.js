@@ -3,8 +3,9 @@ import { isolatePlain } from "./bidi.js";
 import { announce, byId, compact, formatTime, plural, setText } from "./common.js";
 
 /**
- * @typedef {{ at: number, rate: number | null, jobs?: number, nodes?: number }} Sample the rate is null while it is unknown.
- *   Only the node's minutes have jobs and nodes.
+ * @typedef {{ from: number, to: number }} Span
+ * @typedef {{ at: number, rate: number | null, jobs?: number, nodes?: number } & Partial<Span>} Sample the rate is null while it
+ *   is unknown. Only the node's minutes have jobs, nodes and a span, whose middle is `at`.
  * @typedef {{ at: number, text: string, tone: string, label: string, kind: string }} Event
  */
 
@@ -34,42 +35,63 @@ export const sample = rate => {
   draw();
 };
 
+/** The times from each verdict that the cluster has stopped to the next verdict. */
+const findOutages = () => {
+  const verdicts = events.filter(event => ["well", "concern", "down"].includes(event.kind));
+  return verdicts.flatMap(({ kind, at }, i) => kind === "down" ? [{ from: at, to: verdicts[i + 1]?.at ?? Infinity }] : []);
+};
+
+/**
+ * A minute's average covers only its time with a leader. If an outage covers all of it, only a cut-off node has seen one.
+ * @param {number} start @param {Span[]} outages in order @returns {Span[]}
+ */
+const spansOf = (start, outages) => {
+  const end = start + minuteMs;
+  const gaps = outages.filter(({ from, to }) => from < end && to > start && (from > start || to < end));
+  return [start, ...gaps.map(gap => gap.to)].map((from, index) => ({ from, to: gaps[index]?.from ?? end }))
+    .filter(span => span.from < span.to);
+};
+
 /** @param {Event[]} latest @param {Sample[]} history `at` is the start of the minute */
 export const setHistory = (latest, history) => {
   events.splice(0, events.length, ...latest);
-  minutes = history.map(minute => ({ ...minute, at: minute.at + minuteMs / 2 }));
+  const outages = findOutages();
+  minutes = history.flatMap(minute =>
+    spansOf(minute.at, outages).map(span => ({ ...minute, ...span, at: (span.from + span.to) / 2 })));
   draw();
 };
 
 /** The page's own samples, and the minutes in which it took none, in order. */
 const recentPoints = () => [
   ...samples,
-  ...recent(minutes).filter(({ at }) => at < Date.now() && !samples.some(each => Math.abs(each.at - at) < minuteMs / 2)),
+  ...recent(minutes).filter(minute =>
+    minute.at < Date.now() && !samples.some(({ at }) => startOf(minute) < at && at < endOf(minute))),
 ].sort((one, other) => one.at - other.at);
 
 /** @param {Sample} point */
 const isMinute = point => "jobs" in point;
 
 /** @param {Sample} point */
-const startOf = point => isMinute(point) ? point.at - minuteMs / 2 : point.at;
+const startOf = point => point.from ?? point.at;
+
+/** @param {Sample} point */
+const endOf = point => point.to ?? point.at;
 
 /**
- * The longest gap between two points that the line bridges. The node reports a minute only once it is over, so the rate between
- * its last one and the page's first sample is unknown.
+ * Whether the line joins two points. The node reports a minute only once it is over, so the rate between its last one and the
+ * page's first sample is unknown.
  * @param {Sample} before
  * @param {Sample} after
  */
-const maxGapMs = (before, after) => {
-  if (isMinute(before) !== isMinute(after)) return 0;
-  return isMinute(before) ? minuteMs : 10000;
-};
+const areJoined = (before, after) =>
+  isMinute(before) === isMinute(after) && startOf(after) - endOf(before) <= (isMinute(before) ? 0 : 10000);
 
 /** Splits the line at unknown rates and at gaps. @param {Sample[]} points */
 const runsOf = points => {
   const runs = [/** @type {Sample[]} */ ([])];
   points.forEach((each, index) => {
     const before = points[Math.max(0, index - 1)];
-    if (each.rate === null || each.at - before.at > maxGapMs(before, each)) runs.push([]);
+    if (each.rate === null || !areJoined(before, each)) runs.push([]);
     if (each.rate !== null) runs[runs.length - 1].push(each);
   });
   return runs.filter(run => run.length > 1 || run.some(isMinute));
@@ -81,7 +103,7 @@ const runsOf = points => {
  * @param {Sample[]} run
  */
 const cornersOf = run => run.flatMap(each => !isMinute(each) ? [each]
-  : [{ ...each, at: startOf(each) }, { ...each, at: Math.min(startOf(each) + minuteMs, Date.now()) }]);
+  : [{ ...each, at: startOf(each) }, { ...each, at: Math.min(endOf(each), Date.now()) }]);
 
 /** The top of an axis: a round number whose half is round too. @param {number} peak */
 const roundUp = peak => {
