@@ -272,6 +272,23 @@ public sealed class DashboardTests
     }
 
     [Fact]
+    public async Task A_node_that_is_slow_to_respond_promises_no_finish_time()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await Browser.OpenAsync($"{node.Url}/#work");
+        await open.Page.Clock.InstallAsync();
+        await Expect(open.Heading).ToHaveTextAsync("About 50 s left.");
+        IRoute status = await await open.HoldNextAsync("/status");
+
+        await open.Page.Clock.FastForwardAsync("00:20");
+
+        await Expect(open.Page.Locator("#banner")).ToContainTextAsync("Slow to respond");
+        Assert.False(await open.Page.EvaluateAsync<bool>(@"() => /about \d/i.test(document.title + document.body.innerText)"));
+        await status.ContinueAsync();
+        await Expect(open.Heading).ToHaveTextAsync("About 50 s left.");
+    }
+
+    [Fact]
     public async Task A_job_can_be_sent_and_cancelled_with_the_keyboard_alone()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();

@@ -8,7 +8,7 @@ const held = new Map();
 
 let areStale = false;
 
-/** Whether the cluster has stopped or is out of reach. Its estimates no longer hold then, and none may be shown. */
+/** Whether the cluster has stopped, or its status is overdue. Its estimates may no longer hold, so none is shown. */
 export const isStale = () => areStale;
 
 /** @param {boolean} value */

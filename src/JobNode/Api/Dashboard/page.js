@@ -133,9 +133,9 @@ const showFigures = rate => {
 
 const show = () => {
   const verdict = currentVerdict();
-  const rate = isAvailable() ? status.iterationsPerSecondNow : null;
+  const isCurrent = isAvailable() && !isSlow(), rate = isCurrent ? status.iterationsPerSecondNow : null;
   showVerdict(verdict);
-  setStale(!isAvailable() || status.queue.lastKnown);
+  setStale(!isCurrent || status.queue.lastKnown);
   for (const part of ["figures", "jobs", "batches", "batch-card", "my-work", "job"]) {
     byId(part).classList.toggle("stale", isStale());
   }

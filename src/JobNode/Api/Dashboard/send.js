@@ -136,7 +136,7 @@ form.addEventListener("input", ({ target }) => {
 /** @param {Estimate} estimate @param {number} jobs */
 const describe = ({ iterations: count, seconds, isBusy }, jobs) => {
   const work = `${plural(jobs, "job")} of ${iterationsOf(count)}`;
-  if (isStale()) return `${work}. The cluster is unavailable, so the time is unknown.`;
+  if (isStale()) return `${work}. The cluster is unavailable or slow, so the time is unknown.`;
   if (seconds === null) return `${work}. No node is computing now, so the time is unknown.`;
   const time = seconds < 4 ? "a few seconds" : about(seconds);
   const caveat = isBusy ? ", or longer while the cluster has other jobs" : "";
