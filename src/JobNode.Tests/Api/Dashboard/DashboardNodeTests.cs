@@ -1,3 +1,4 @@
+using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
@@ -30,5 +31,27 @@ public sealed class DashboardNodeTests
         await Expect(open.Dialog).ToContainTextAsync("is back, so it was not removed.");
         Assert.DoesNotContain("revoked", await cluster.SucceedAsync("events"));
         await Expect(open.Page.Locator("#nodes li")).ToHaveCountAsync(2);
+    }
+
+    [Theory]
+    [InlineData(true, "10.0.0.3:5000 keeps the cluster running, as its only voter.")]
+    [InlineData(false, "so the cluster stops.")]
+    public async Task Draining_one_of_two_voters_stops_the_cluster_only_if_the_other_is_down(bool isOtherAlive, string effect)
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await OpenAtOwnAddressAsync(node, node.Status.Nodes[2] with { Alive = isOtherAlive });
+
+        await open.Button(new Uri(node.Url).Authority).ClickAsync();
+        await open.Button("Drain").ClickAsync();
+
+        await Expect(open.Dialog).ToContainTextAsync(effect);
+    }
+
+    /// <summary>Gives the first node the page's address, so that it can be drained.</summary>
+    private static Task<OpenPage> OpenAtOwnAddressAsync(FakeCluster node, params MemberStatus[] others)
+    {
+        MemberStatus own = node.Status.Nodes[0] with { ApiAddress = new Uri(node.Url).Authority };
+        node.Status = node.Status with { Nodes = [own, .. others] };
+        return Browser.OpenAsync(node.Url);
     }
 }

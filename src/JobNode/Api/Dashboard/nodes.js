@@ -13,6 +13,7 @@ import { confirmRequest } from "./confirm.js";
  * @property {string} role
  * @property {boolean} alive
  * @property {boolean} draining
+ * @property {boolean} [stalled]
  * @property {boolean} computeOnly
  * @property {string} zone
  * @property {string} version
@@ -203,10 +204,13 @@ const actionsOf = node => {
   };
 };
 
-/** Warns if the cluster cannot spare the node. @param {Node} node */
+/** Says what a drain does to the quorum; see NodeDrain.cs. @param {Node} node */
 const lossOf = node => {
-  const voters = nodes.filter(each => each.role !== "worker"), others = voters.filter(each => each.alive && each !== node);
-  return others.length > voters.length / 2 ? "" : "Without this node there is no quorum, so the cluster stops.";
+  const voters = nodes.filter(each => each.role !== "worker");
+  const others = voters.filter(each => each.alive && !each.stalled && each !== node);
+  if (node.role === "worker" || others.length > voters.length / 2) return "";
+  if (voters.length === 2 && others.length === 1) return `${nameOf(others[0])} keeps the cluster running, as its only voter.`;
+  return "Without this node there is no quorum, so the cluster stops.";
 };
 
 const showDetails = () => {
