@@ -289,6 +289,25 @@ public sealed class DashboardInvitationTests
         }
     }
 
+    [Fact]
+    public async Task A_sign_out_that_the_cluster_does_not_answer_names_the_command_that_revokes_the_token()
+    {
+        await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
+        await using OpenPage open = await Browser.OpenAsync(
+            $"https://{cluster.ApiOf(0)}/", script: "alert = text => { localStorage.alert = text; };");
+        await PasteAsync(open, await cluster.SucceedAsync("invite client colleague --scopes enqueue"));
+        await open.Page.RouteAsync("**/logout", route => route.AbortAsync("timedout"));
+
+        await open.Button("Sign out").ClickAsync();
+
+        await Expect(open.Dialog).ToContainTextAsync("Paste the invitation");
+        string message = await open.Page.EvaluateAsync<string>("() => localStorage.alert");
+        Assert.DoesNotContain("unreachable", message);
+        Assert.Contains("colleague", await cluster.SucceedAsync("tokens list"));
+        await cluster.SucceedAsync(message.Split("\njobnode ")[1]);
+        Assert.DoesNotContain("colleague", await cluster.SucceedAsync("tokens list"));
+    }
+
     private static async Task PasteAsync(OpenPage open, string text)
     {
         await open.Field("Invitation or token").FillAsync("");

@@ -3,7 +3,7 @@ import { request } from "./api.js";
 
 /** @typedef {{ isForClient: boolean, fingerprint: string, secret: string, addresses: string[] }} Invitation */
 
-const secretAt = 32, addressesAt = secretAt + 16, checksumBytes = 4;
+const secretAt = 32, addressesAt = secretAt + 16, checksumBytes = 4, idBytes = 5;
 
 // A lookahead, because one invitation may run into the next once the spaces are gone.
 const words = /(jobnode-(?:client|node|compute-only)-)(?=([\w-]*))/g;
@@ -66,6 +66,9 @@ export const findMisuse = async ({ isForClient, fingerprint, addresses }) => {
   if (hexOf(new Uint8Array(await crypto.subtle.digest("SHA-256", ca))) === fingerprint) return null;
   return `This invitation is for another cluster, which was at https://${addresses[0]}/. Use it there, or ask for a new one.`;
 };
+
+/** What `jobnode tokens` calls a token; see Secrets.IdOf. @param {string} token */
+export const idOf = async token => hexOf(new Uint8Array(await crypto.subtle.digest("SHA-256", bytesOf(token)), 0, idBytes));
 
 /** @param {Invitation} invitation @returns {Promise<string>} a new token */
 export const redeem = async ({ secret }) =>

@@ -1,7 +1,7 @@
 // Signing in and out. A token is stored only once the node has accepted it.
 import { ApiError, caller, exchange, isAnonymous, request } from "./api.js";
 import { buttonsOf, byId, delay, hasUnsavedWork, setMessage, setText, unsavedWork } from "./common.js";
-import { findMisuse, parseInvitation, redeem, resemblesInvitation } from "./invitation.js";
+import { findMisuse, idOf, parseInvitation, redeem, resemblesInvitation } from "./invitation.js";
 import { forgetToken, isFromInvitation, parseToken, readAnonymousName, readToken, sharesToken, storeToken } from "./token.js";
 import { leaveUploads } from "./upload.js";
 
@@ -52,18 +52,25 @@ const confirmSignOut = async () => {
   return confirm(`Sign out? That stops sending, and drops the pulled results that are not saved.${where}`);
 };
 
+/** Revokes a token that the page is about to forget, or says how to. @param {string} token */
+const revoke = async token => {
+  try {
+    await exchange("POST", "logout", { Authorization: `Bearer ${token}` }, logoutTimeoutMs);
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    if (error.status === 401) return;
+    // Without a quorum, the node holds the request for longer than the page waits.
+    const id = await idOf(token), reason = error.status === 0 ? "The cluster has not answered." : error.message;
+    alert(`${reason} This browser forgets the token ${id}, but it may stay valid until an operator runs:\n\n`
+      + `jobnode tokens remove ${id}`);
+  }
+};
+
 const signOut = async () => {
   if (!await confirmSignOut()) return;
   isSigningOut = true;
   await Promise.all([leaveUploads(), isAnotherTabBusy && tellTabs("stop")]); // while the token is still valid
-  try {
-    if (isFromInvitation()) await exchange("POST", "logout", {}, logoutTimeoutMs);
-  } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-    if (error.status !== 401) {
-      alert(`${error.message} This browser forgets your token, but it may stay valid until an operator removes it.`);
-    }
-  }
+  if (isFromInvitation()) await revoke(readToken() ?? "");
   tabs.postMessage({ step: "forget", token: readToken() });
   forgetToken();
   isSigningOut = false;
