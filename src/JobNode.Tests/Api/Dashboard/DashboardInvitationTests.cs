@@ -308,6 +308,26 @@ public sealed class DashboardInvitationTests
         Assert.DoesNotContain("colleague", await cluster.SucceedAsync("tokens list"));
     }
 
+    [Fact]
+    public async Task A_sign_out_also_revokes_the_lasting_token_of_another_tab_because_it_forgets_that_too()
+    {
+        await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1);
+        string invitation = await cluster.SucceedAsync("invite client colleague --scopes enqueue");
+        await using OpenPage open = await Browser.OpenAsync($"https://{cluster.ApiOf(0)}/");
+        OpenPage lasting = await open.DuplicateAsync();
+        await lasting.Page.GetByLabel("Stay signed in").CheckAsync();
+        foreach (OpenPage tab in (OpenPage[])[open, lasting])
+        {
+            await PasteAsync(tab, invitation);
+            await Expect(tab.Page.Locator("#caller")).ToHaveTextAsync("colleague");
+        }
+
+        await open.Button("Sign out").ClickAsync();
+
+        await Expect(lasting.Dialog).ToContainTextAsync("Paste the invitation");
+        Assert.DoesNotContain("colleague", await cluster.SucceedAsync("tokens list"));
+    }
+
     private static async Task PasteAsync(OpenPage open, string text)
     {
         await open.Field("Invitation or token").FillAsync("");

@@ -2,7 +2,7 @@
 import { ApiError, caller, exchange, isAnonymous, request } from "./api.js";
 import { buttonsOf, byId, delay, hasUnsavedWork, setMessage, setText, unsavedWork } from "./common.js";
 import { findMisuse, idOf, parseInvitation, redeem, resemblesInvitation } from "./invitation.js";
-import { forgetToken, isFromInvitation, parseToken, readAnonymousName, readToken, sharesToken, storeToken } from "./token.js";
+import { forgetToken, invitedTokens, parseToken, readAnonymousName, readToken, sharesToken, storeToken } from "./token.js";
 import { leaveUploads } from "./upload.js";
 
 const dialog = byId("login-dialog", HTMLDialogElement), field = byId("token", HTMLInputElement), close = byId("login-close");
@@ -70,7 +70,7 @@ const signOut = async () => {
   if (!await confirmSignOut()) return;
   isSigningOut = true;
   await Promise.all([leaveUploads(), isAnotherTabBusy && tellTabs("stop")]); // while the token is still valid
-  if (isFromInvitation()) await revoke(readToken() ?? "");
+  await Promise.all(invitedTokens().map(revoke));
   tabs.postMessage({ step: "forget", token: readToken() });
   forgetToken();
   isSigningOut = false;
@@ -130,7 +130,8 @@ const showSignedIn = () => {
 addEventListener("storage", ({ newValue }) => { if (newValue && newValue === readToken()) showSignedIn(); });
 
 /** @param {string} token @param {boolean} isInvited */
-const finish = (token, isInvited) => {
+const finish = async (token, isInvited) => {
+  await Promise.all(invitedTokens().filter(other => other !== token).map(revoke)); // storing one forgets them
   const anonymousName = isAnonymous() ? caller.name : readAnonymousName();
   storeToken(token, { anonymousName, isInvited, isLasting: byId("keep-token", HTMLInputElement).checked });
   showSignedIn();
@@ -146,7 +147,7 @@ const signIn = async text => {
   const token = parseToken(text);
   if (!token) return reject(text, "This is not a token: a token has only letters, digits and -._~+/=. Copy it again.");
   await request("GET", "status", { Authorization: `Bearer ${token}` });
-  finish(token, false);
+  await finish(token, false);
 };
 
 /** @param {string} text @param {string} asToken what is wrong with it, unless it was meant as an invitation */

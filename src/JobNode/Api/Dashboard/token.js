@@ -24,8 +24,9 @@ export const sharesToken = () => sessionStorage.getItem(tokenKey) === null;
 /** The client that this browser was before it signed in; empty if it needed a token from the start. */
 export const readAnonymousName = () => read(anonymousKey);
 
-/** Whether the token was made for this browser, so that nobody else has it. */
-export const isFromInvitation = () => read(invitedKey) === "true";
+/** The tokens that were made for this browser, so that nobody else has them. A tab's own may hide a lasting one. */
+export const invitedTokens = () => [sessionStorage, localStorage]
+  .filter(store => store.getItem(invitedKey) === "true").flatMap(store => store.getItem(tokenKey) ?? []);
 
 export const forgetToken = () => {
   for (const store of [sessionStorage, localStorage]) {
