@@ -2,6 +2,7 @@ using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Enrollment;
 using JobNode.Tests.Support;
+using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api.Dashboard;
@@ -45,6 +46,28 @@ public sealed class DashboardNodeTests
         await open.Button("Drain").ClickAsync();
 
         await Expect(open.Dialog).ToContainTextAsync(effect);
+    }
+
+    [Theory]
+    [InlineData(503, "Remove: The answer.")]
+    [InlineData(200, "The answer.")]
+    public async Task A_late_answer_to_a_closed_dialog_does_not_touch_the_next_one(int status, string toast)
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await OpenAtOwnAddressAsync(node, node.Status.Nodes[1] with { Alive = false });
+        Task<IRoute> removal = await open.HoldNextAsync("/members/");
+        await open.Button("10.0.0.2:5000").ClickAsync();
+        await open.Button("Remove").ClickAsync();
+        await open.Page.Locator("#confirm-yes").ClickAsync();
+        await open.Button("Close").ClickAsync();
+        await open.Button(new Uri(node.Url).Authority).ClickAsync();
+        await open.Button("Drain").ClickAsync();
+
+        await (await removal).FulfillAsync(new() { Status = status, Body = """{"detail":"The answer."}""" });
+
+        await Expect(open.Toast).ToHaveTextAsync(toast);
+        await Expect(open.Dialog).ToContainTextAsync("Drain");
+        await Expect(open.Page.Locator("#confirm-error")).ToBeEmptyAsync();
     }
 
     /// <summary>Gives the first node the page's address, so that it can be drained.</summary>

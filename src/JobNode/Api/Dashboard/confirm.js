@@ -18,6 +18,8 @@ import { rememberRun } from "./earlier.js";
 const dialog = byId("confirm-dialog", HTMLDialogElement), confirmButton = byId("confirm-yes", HTMLButtonElement);
 const priority = byId("new-priority", HTMLInputElement), others = byId("confirm-others", HTMLInputElement);
 let generation = 0; // identifies the current dialog and dry run, so that stale responses are ignored
+/** @type {unknown} */
+let currentAct;
 
 /** @param {...string} lines */
 const showMessage = (...lines) =>
@@ -29,6 +31,8 @@ const showMessage = (...lines) =>
  * @param {() => Promise<string | null>} act returns what was done, or null to keep the dialog open
  */
 const open = (title, button, act) => {
+  const isShown = () => dialog.open && currentAct === act; // the answer may arrive after the user has moved on
+  currentAct = act;
   generation++;
   setText(byId("confirm-title"), title);
   setText(confirmButton, button);
@@ -42,12 +46,13 @@ const open = (title, button, act) => {
     try {
       const outcome = await act();
       if (outcome === null) return;
-      dialog.close();
+      if (isShown()) dialog.close();
       toast(outcome);
       dispatchEvent(new Event("confirmed"));
       dispatchEvent(new Event("changed"));
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
+      if (!isShown()) return toast(`${button}: ${error.message}`);
       setMessage(byId("confirm-error"), error.message);
       confirmButton.disabled = false;
       confirmButton.focus();

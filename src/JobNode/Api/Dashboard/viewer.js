@@ -4,6 +4,7 @@ import { ApiError, request } from "./api.js";
 import { readToken } from "./token.js";
 
 const dialog = byId("text-dialog", HTMLDialogElement);
+let shownPath = ""; // a response may arrive after another text was opened
 
 /** @param {string} title @param {string} path @param {string} file file name for saving */
 export const showText = async (title, path, file) => {
@@ -11,15 +12,17 @@ export const showText = async (title, path, file) => {
   setText(byId("text-title"), title);
   setText(byId("text-content"), "Loading …");
   button.hidden = true;
+  shownPath = path;
   dialog.showModal();
   try {
     const text = await request("GET", path);
+    if (shownPath !== path) return;
     setText(byId("text-content"), text.startsWith("{") ? JSON.stringify(JSON.parse(text), null, 2) : text);
     button.hidden = false;
     button.onclick = () => save(file, [text], "text/plain");
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    setText(byId("text-content"), error.message);
+    if (shownPath === path) setText(byId("text-content"), error.message);
   }
 };
 
