@@ -2,6 +2,7 @@ using JobNode.Api;
 using JobNode.Client.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
+using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api.Dashboard;
@@ -136,6 +137,30 @@ public sealed class DashboardFormTests
 
         await Expect(open.Page.Locator("#announcer")).ToContainTextAsync("1 file sent.");
         Assert.Equal((name, "sa"), (node.Jobs[^1].Name, node.Jobs[^1].Batch));
+    }
+
+    [Fact]
+    public async Task The_form_looks_busy_until_its_text_has_a_job_and_keeps_a_refused_text_for_a_retry_with_the_same_key()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+        await open.Button("New job").ClickAsync();
+        await open.Page.Locator("#text").FillAsync("seed");
+        Task<IRoute> held = await open.HoldNextAsync("/jobs?iterations");
+
+        await open.Button("Send").ClickAsync();
+        IRoute first = await held;
+        await Expect(open.Button("Sending …")).ToBeVisibleAsync();
+        await first.FulfillAsync(new() { Status = 403, Body = """{"detail":"This is not allowed."}""" });
+
+        await Expect(open.Dialog).ToContainTextAsync("This is not allowed.");
+        await Expect(open.Page.Locator("#text")).ToHaveValueAsync("seed");
+        IRequest second = await open.Page.RunAndWaitForRequestAsync(
+            () => open.Button("Send").ClickAsync(), request => request.Method == "POST");
+        Assert.Equal(first.Request.PostData, second.PostData);
+        await Expect(open.Dialog).ToBeHiddenAsync();
+        await Expect(open.Page.Locator("#text")).ToHaveValueAsync("");
+        open.AssertNoErrors();
     }
 
     internal static async Task<IReadOnlyList<JobView>> ListAsync(ClusterUnderTest cluster) =>

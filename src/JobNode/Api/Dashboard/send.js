@@ -49,6 +49,15 @@ let answer = null;
 let lookup = { runs: [] };
 /** Identifies the press of Send that is being handled. A change of the form ends it. @type {object | null} */
 let attempt = null;
+/** A text whose job may exist, although the answer was an error. Its next attempt needs the same key. */
+let unsent = { request: "", items: /** @type {Item[]} */ ([]) };
+
+/** @param {typeof attempt} value */
+const setAttempt = value => {
+  attempt = value;
+  byId("send-yes").ariaBusy = value ? "true" : null;
+  setText(byId("send-yes"), value ? "Sending …" : "Send");
+};
 
 /** @returns {Fields} */
 const readFields = (count = answer?.iterations ?? iterations.value.trim()) => ({
@@ -95,7 +104,8 @@ const useSettings = ({ fields, replaces = replace.checked }) => {
   const isOtherBatch = fields.batch !== readFields().batch;
   writeFields(fields);
   replace.checked = replaces;
-  attempt = answer = null;
+  answer = null;
+  setAttempt(null);
   if (isOtherBatch) startLookup();
   showRuns();
   estimate();
@@ -128,7 +138,7 @@ const startLookup = (delayMs = 0) => {
 };
 
 form.addEventListener("input", ({ target }) => {
-  attempt = null;
+  setAttempt(null);
   if (target === batch) startLookup(typingDelayMs);
   showRuns();
 });
@@ -194,7 +204,8 @@ const open = (message = "") => {
   setText(byId("estimate"), "Estimating the time …");
   byId("estimate").className = "";
   byId("send-choice").hidden = chosen.length > 0;
-  attempt = answer = null;
+  answer = null;
+  setAttempt(null);
   startLookup();
   showRuns();
   if (!dialog.open) dialog.showModal();
@@ -210,7 +221,7 @@ const reset = () => {
   batch.value = source = draft = "";
   replace.checked = false;
   ownFields = again = undefined;
-  attempt = null;
+  setAttempt(null);
   generation++;
 };
 dialog.onclose = () => { if (!dialog.open) reset(); };
@@ -264,43 +275,68 @@ byId("sample").onclick = () => {
   openSample();
 };
 
-form.onsubmit = async event => {
-  event.preventDefault();
-  if (attempt) return;
-  const text = chosen.length > 0 ? "" : textInput.value;
-  setText(byId("send-error"), chosen.length === 0 && text === "" ? "Choose a folder or files, or enter some text." : "");
-  if (chosen.length === 0 && text === "") return;
-  if (replace.checked && batch.value.trim() === "") {
-    setText(byId("send-error"), "Name the batch whose list these jobs should replace.");
-    return batch.focus();
-  }
-  // Another tab may have sent these files since the last lookup. One that has failed is not awaited again.
-  const own = {}, seen = note.textContent;
-  attempt = own;
-  const [isValid] = await Promise.all([estimate(), !lookup.error && lookUp()]);
-  if (attempt !== own) return;
-  attempt = null;
-  if (!isValid) return iterations.focus();
-  if (note.className === "wait" && note.textContent !== seen) {
-    return setText(byId("send-error"), "Not sent yet. Check the settings, and press Send again.");
-  }
-
-  // Other clients see a job's name, and the cluster stores it. Typed text may be the secret seed of a chain.
-  const name = text === sampleText ? sampleName : textName + formatTime(Date.now());
-  /** @type {Item[]} */
-  const items = text === "" ? sortByBytes(chosen, file => file.path) : [{ path: name, body: new Blob([text]) }];
-  if (again || text !== "") for (const item of items) item.key = newKey();
-  const fields = readFields();
-  const sent = upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]), replace.checked);
+/** @param {Fields} fields */
+const goToJobs = fields => {
   localStorage.setItem(hasSentKey, "1");
-  if (text !== "") textInput.value = draft;
   reset();
   dialog.close();
   const viewWithoutBatch = caller.name ? "work" : "active";
   const place = fields.batch ? { view: "all", client: caller.name } : { view: viewWithoutBatch, client: "" };
   navigate({ ...place, batch: fields.batch, id: "", search: "", sort: "" });
-  const { href } = location;
-  await sent;
-  const [{ id }] = items;
-  if (text === sampleText && id && location.href === href) navigate({ view: "job", id, batch: "", client: "" });
+};
+
+/** Files have a row with their progress, from which they can be sent again. */
+const sendFiles = () => {
+  const items = sortByBytes(chosen, file => file.path), fields = readFields();
+  if (again) for (const item of items) item.key = newKey();
+  upload(items, fields, sourceOfFiles(items), replace.checked);
+  goToJobs(fields);
+};
+
+/** The form has the only copy of a text, so it stays open until the text has a job. @param {string} text */
+const sendText = async text => {
+  const own = attempt, fields = readFields(), request = JSON.stringify([text, fields]);
+  // Other clients see a job's name, and the cluster stores it. Typed text may be the secret seed of a chain.
+  const path = text === sampleText ? sampleName : textName + formatTime(Date.now());
+  if (unsent.request !== request) unsent = { request, items: [{ path, body: new Blob([text]), key: newKey() }] };
+  const { items } = unsent, [item] = items;
+  /** @param {string} error */
+  const showError = error => { if (attempt === own) setMessage(byId("send-error"), item.problem ?? error); };
+  const { isComplete, row } = await upload(items, fields, sourceOf([item.path]), replace.checked, showError);
+  if (isComplete) {
+    if (unsent.items === items) unsent = { request: "", items: [] };
+    if (textInput.value === text) textInput.value = draft;
+  }
+  if (attempt !== own) return;
+  setAttempt(null);
+  if (!isComplete) return row.remove();
+  goToJobs(fields);
+  if (text === sampleText && item.id) navigate({ view: "job", id: item.id, batch: "", client: "" }, true);
+};
+
+/** @param {string} message @param {HTMLElement} [field] the one to correct */
+const holdBack = (message, field) => {
+  setAttempt(null);
+  setText(byId("send-error"), message);
+  field?.focus();
+};
+
+form.onsubmit = async event => {
+  event.preventDefault();
+  if (attempt) return;
+  const text = chosen.length > 0 ? "" : textInput.value;
+  if (chosen.length === 0 && text === "") return holdBack("Choose a folder or files, or enter some text.");
+  if (replace.checked && !readFields().batch) return holdBack("Name the batch whose list these jobs should replace.", batch);
+
+  // Another tab may have sent these files since the last lookup. One that has failed is not awaited again.
+  const own = {}, seen = note.textContent;
+  setText(byId("send-error"), "");
+  setAttempt(own);
+  const [isValid] = await Promise.all([estimate(), !lookup.error && lookUp()]);
+  if (attempt !== own) return;
+  if (!isValid) return holdBack("", iterations);
+  const hasNewWarning = note.className === "wait" && note.textContent !== seen;
+  if (hasNewWarning) return holdBack("Not sent yet. Check the settings, and press Send again.");
+  if (text === "") sendFiles();
+  else await sendText(text);
 };

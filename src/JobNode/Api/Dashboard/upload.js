@@ -86,8 +86,9 @@ const follow = (batch, owner, client) => {
 /**
  * Starts a run.
  * @param {Item[]} items @param {Record<string, string>} fields @param {string} source @param {boolean} replaces
+ * @param {(error: string) => void} [showError] repeatedly gets the error that the run's row shows, if any
  */
-export const upload = async (items, fields, source, replaces) => {
+export const upload = async (items, fields, source, replaces, showError) => {
   const run = new Run(items, fields, source, replaces), key = newKey(), startedAt = Date.now(), before = progressOf(items);
   const bar = el("progress", { value: before, ariaLabel: `Sending ${source}` }), label = el("span", { className: "soft" });
   const error = el("p", { className: "bad" }), method = el("p", { className: "soft" }), warning = el("p");
@@ -111,6 +112,7 @@ export const upload = async (items, fields, source, replaces) => {
       progress > before && !isStale() && timeLeft(key, elapsed * (1 - progress) / (progress - before)),
     ].filter(Boolean).join(" · "));
     setMessage(error, run.error);
+    showError?.(run.error);
     setText(warning, (run.finish.warning ?? run.start.warning ?? "").replace(/^./, first => first.toUpperCase()));
     setText(method, uploadNotes[run.uploadReason]);
   };
@@ -146,6 +148,7 @@ export const upload = async (items, fields, source, replaces) => {
   if (isComplete && isPlain && items.every(item => item.outcome === "created")) row.remove();
   announce(`${source}: ${outcome}`);
   dispatchEvent(new Event("changed"));
+  return { isComplete, row };
 };
 
 unsavedWork.push(() => running.size > 0);
