@@ -146,22 +146,24 @@ public sealed partial class DashboardTextTests
     [Theory]
     [InlineData(1280)]
     [InlineData(1000)]
+    [InlineData(390)]
     [InlineData(320)]
-    public async Task The_names_of_batches_and_files_are_never_cut(int width)
+    public async Task The_names_of_batches_folders_and_files_are_never_cut(int width)
     {
         const string Long = "photos-of-the-wedding-and-of-the-party-after-it-2026-originals";
+        const string File = $"trip/2026-07-01/{Long}.jpg";
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.OtherBatches.Add(node.Batch with { Name = $"{Long}/raw" });
         node.OtherBatches.Add(node.Batch with { Name = "wedding-photos-2026" });
         node.AddJob("running", 9, 0.5, 60);
-        node.Jobs[^1] = node.Jobs[^1] with { Name = $"{Long}.jpg", Batch = "wedding-photos-2026" };
+        node.Jobs[^1] = node.Jobs[^1] with { Name = File, Batch = "wedding-photos-2026" };
         await using OpenPage open = await Browser.OpenAsync(node.Url, width);
         foreach (string view in (string[])["batches", "active"])
         {
             await open.Page.GotoAsync($"{node.Url}/#{view}");
-            await Expect(open.Link(view == "batches" ? $"{Long}/raw" : $"{Long}.jpg")).ToBeVisibleAsync();
+            await Expect(open.Link(view == "batches" ? $"{Long}/raw" : File)).ToBeVisibleAsync();
             Assert.Empty(await open.Page.EvaluateAsync<string[]>("""
-                () => [...document.querySelectorAll("tbody th, .name, .name b, td.batch")]
+                () => [...document.querySelectorAll("tbody th, .name, .name *, td.batch")]
                     .filter(box => box.scrollWidth > box.clientWidth).map(box => box.textContent)
                 """));
         }

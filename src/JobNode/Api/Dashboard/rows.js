@@ -50,7 +50,7 @@ export const cell = (name, ...children) => el("td", { className: name }, ...chil
 /** @param {string} label @param {string} name of the row, for screen readers */
 export const rowButton = (label, name) => el("button", { type: "button", ariaLabel: `${label}: ${name}` }, label);
 
-/** When space is short, the directory is truncated before the file name. @param {string | null} name @param {string} href */
+/** The file name stands out from its directory. @param {string | null} name @param {string} href */
 export const linkTo = (name, href, id = "") => {
   const text = name ?? id, cut = text.lastIndexOf("/") + 1;
   return el("a", { className: "name", title: text, ariaLabel: text, href }, ...name === null ? [el("code", {}, shortId(id))]
