@@ -233,6 +233,19 @@ public sealed partial class DashboardTextTests
         await Expect(lines).ToContainTextAsync(["Enqueued", "Assigned to a · 3 times, last at", "Assigned to b"]);
     }
 
+    [Theory]
+    [InlineData(1, "12,000 of 12,001")]
+    [InlineData(0, "12 k of 12 k")]
+    public async Task Rounding_never_makes_a_batch_look_complete(int pending, string count)
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Batch = node.Batch with { Pending = pending, Completed = 12_000, Pulled = 0 };
+
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+
+        await Expect(open.Row("night/1")).ToContainTextAsync(count);
+    }
+
     [GeneratedRegex(
         @"\b(done|ready|finished|waiting|owner|size|lost|disconnected)\b",
         RegexOptions.IgnoreCase | RegexOptions.ExplicitCapture,

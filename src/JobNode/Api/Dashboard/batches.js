@@ -1,7 +1,7 @@
 // Batches: reading them, their table rows, and their actions.
 import { ApiError, caller, mayChange, mayChangeOthers, mayOnlyCancel, ownersOf, request, segmentOf } from "./api.js";
 import { isolatePlain } from "./bidi.js";
-import { bind, compact, el, formatTime, plural, reconcile, setText } from "./common.js";
+import { bind, compact, el, exactly, formatTime, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
 import { maxPageSize } from "./paging.js";
@@ -106,7 +106,9 @@ const isOpenEnded = batch => batch.senders.length > 0 && expectedOf(batch) === s
 
 /** Returns a count such as "210 of 3,000". @param {Batch} batch @param {string} [word] */
 export const completedOf = (batch, word = "") => {
-  const completed = compact(completedIn(batch)), expected = compact(expectedOf(batch));
+  const counts = [completedIn(batch), expectedOf(batch)];
+  const wouldLookComplete = counts[0] < counts[1] && compact(counts[0]) === compact(counts[1]);
+  const [completed, expected] = counts.map(wouldLookComplete ? exactly : compact);
   if (!isOpenEnded(batch)) return `${completed} of ${expected}${word}`;
   if (completedIn(batch) < sizeOf(batch)) return `${completed} of ${expected}+${word}`;
   return `${completed}${word} so far`;
