@@ -72,8 +72,9 @@ public sealed class DashboardSendTests
         await Expect(open.BatchCount).ToHaveTextAsync("600 of 600 completed");
 
         Assert.Equal(string.Concat(names.Select(name => $"{SumOf(name)}  {name}\n")), await open.DownloadAsync("Download sums"));
-        await Expect(open.Toast).ToHaveTextAsync(
-            "Saved 600 jobs. To check them: jobnode verify --check photos-sha512-2500-iterations.txt --iterations 2500");
+        await Expect(open.Toast).ToHaveTextAsync("Saved 600 jobs.");
+        Assert.Equal(
+            "jobnode verify --check photos-sha512-2500-iterations.txt --iterations 2500", await open.CopyAsync("Copy command"));
         await Expect(open.Page.Locator("#batch-origin")).ToContainTextAsync("2,500 iterations of SHA-512.");
         await Expect(open.Row(names[0])).ToContainTextAsync(SumOf(names[0]));
         open.AssertNoErrors();

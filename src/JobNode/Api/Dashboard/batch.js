@@ -59,6 +59,7 @@ const settingsOf = ([first, ...rest]) => {
 export const showBatchName = (name, message = "") => {
   setText(byId("batch-name"), name);
   setText(byId("batch-origin"), message);
+  byId("batch-check").replaceChildren();
   byId("batch-page").className = "bare";
   setTitle(name);
 };

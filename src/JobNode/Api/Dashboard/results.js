@@ -1,6 +1,7 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
 import {
-  announce, buttonsOf, byId, el, nameList, nameOrId, newKey, parseJobs, plural, save, setText, stringifyJob, toast, unsavedWork,
+  announce, buttonsOf, byId, copy, el, nameList, nameOrId, newKey, parseJobs, plural, save, setText, stringifyJob, toast,
+  unsavedWork,
 } from "./common.js";
 import { defaultHash, hashNames, hashTitleOf } from "./functions.js";
 import { ApiError, caller, request } from "./api.js";
@@ -24,6 +25,7 @@ import { describeSenders, howToFinish } from "./senders.js";
  * @typedef {{ sent: number, others: number }} LastRun the jobs of the last finished run, and how many more the list has
  * @typedef {object} Outcome what the user is told about a download
  * @property {string} message
+ * @property {string} [command] checks the saved file
  * @property {HTMLElement[]} [warnings]
  * @property {string[]} [hashes] the functions of the jobs that were read
  */
@@ -72,8 +74,7 @@ export const openResults = wanted => {
     ids ? plural(ids.length, "selected job") : title,
     batch && `batch ${batch}`, client && `client ${client}`, search && `“${search}”`,
   ].filter(Boolean).join(" · "));
-  setText(byId("download-message"), "Downloading leaves the results in the queue for other clients.");
-  byId("download-warnings").replaceChildren();
+  showOutcome({ message: "Downloading leaves the results in the queue for other clients." });
   batchField.value = batch ?? "";
   byId("pull-section").hidden = Boolean(ids || search); // a pull cannot select by ID or name
   pullOthers.checked = false;
@@ -240,8 +241,8 @@ const saveListing = (wanted, listing, type) => {
   save(name, formats[type].write(saved, isBatch ? resultFields : jobFields), formats[type].type);
   const part = saved.length < jobs.length ? `${saved.length.toLocaleString("en")} of ` : "";
   const needsVerify = counts.length === 1 && counts[0] !== "1";
-  const check = needsVerify ? ` To check them: jobnode verify --check ${name} --iterations ${counts[0]}` : "";
-  return { message: `Saved ${part}${plural(jobs.length, "job")}.${check}`, warnings };
+  const command = needsVerify ? `jobnode verify --check ${name} --iterations ${counts[0]}` : "";
+  return { message: `Saved ${part}${plural(jobs.length, "job")}.`, command, warnings };
 };
 
 /**
@@ -270,8 +271,17 @@ const saveList = async (wanted, choice, onProgress, isWanted = () => true) => {
   }
 };
 
+/** @param {HTMLElement} place @param {string} [command] none leaves the place empty */
+const showCommand = (place, command) => {
+  if (!command) return place.replaceChildren();
+  /** @type {HTMLButtonElement} */
+  const button = el("button", { type: "button", className: "link", onclick: () => copy(command, button) }, "Copy command");
+  place.replaceChildren("To check the sums: ", el("code", {}, command), " ", button);
+};
+
 /** @param {Outcome} outcome */
-const showOutcome = ({ message, warnings = [], hashes = [] }) => {
+const showOutcome = ({ message, command, warnings = [], hashes = [] }) => {
+  showCommand(byId("download-check"), command);
   setText(byId("download-message"), message);
   byId("download-warnings").replaceChildren(...warnings);
   offerSums(hashes);
@@ -285,6 +295,7 @@ const showOutcome = ({ message, warnings = [], hashes = [] }) => {
  */
 export const saveBatch = async (batch, format, onProgress) => {
   const outcome = await saveList(batch, format, onProgress);
+  if (format === "sums") showCommand(byId("batch-check"), outcome.command);
   if (!outcome.warnings?.length) return toast(outcome.message);
   openResults(batch);
   showOutcome(outcome);
