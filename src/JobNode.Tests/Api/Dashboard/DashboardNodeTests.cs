@@ -70,6 +70,22 @@ public sealed class DashboardNodeTests
         await Expect(open.Page.Locator("#confirm-error")).ToBeEmptyAsync();
     }
 
+    [Fact]
+    public async Task A_nodes_card_and_details_show_each_GPU_beside_its_threads()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        DeviceStatus[] gpus = [new(0, "H200", 4096, 1024, 2e9, 500e6, null), new(1, "", 0, 0, 0, 0, "It was not found.")];
+        node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { Devices = gpus }] };
+        await using OpenPage open = await Browser.OpenAsync(node.Url);
+
+        await Expect(open.Page.Locator("#nodes b")).ToHaveTextAsync("512.4 M/s");
+        await Expect(open.Page.Locator("#nodes p"))
+            .ToHaveTextAsync("12 of 16 lanes busy · GPU 0: 1,024 of 4,096 lanes busy · GPU 1: does not compute");
+        await open.Button("10.0.0.1:5000").ClickAsync();
+        await Expect(open.Dialog).ToContainTextAsync("H200, 500 M/s now, 2 G/s at full load");
+        open.AssertNoErrors();
+    }
+
     /// <summary>Gives the first node the page's address, so that it can be drained.</summary>
     private static Task<OpenPage> OpenAtOwnAddressAsync(FakeCluster node, params MemberStatus[] others)
     {

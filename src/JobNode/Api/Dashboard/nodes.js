@@ -1,7 +1,7 @@
 // The node list: a card per node, or compact rows, collapsed to the first few, in large clusters and on narrow screens. A
 // card opens the node's details and actions.
 import { segmentOf } from "./api.js";
-import { bind, buttonsOf, byId, compact, el, plural, reconcile, setText, showFacts, withLinks } from "./common.js";
+import { bind, buttonsOf, byId, compact, el, exactly, plural, reconcile, setText, showFacts, withLinks } from "./common.js";
 import { confirmRequest } from "./confirm.js";
 
 /**
@@ -73,7 +73,7 @@ const stateOf = node => {
 };
 
 /** @param {Load} load */
-const lanesOf = load => load.lanes > 0 ? `${load.lanesBusy} of ${plural(load.lanes, "lane")} busy` : "does not compute";
+const lanesOf = load => load.lanes > 0 ? `${exactly(load.lanesBusy)} of ${plural(load.lanes, "lane")} busy` : "does not compute";
 
 /** @param {Load} load */
 const ratesOf = load => `${compact(load.iterationsPerSecondNow)}/s now, ${compact(load.iterationsPerSecond)}/s at full load`;
