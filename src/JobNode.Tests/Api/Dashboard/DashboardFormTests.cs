@@ -92,6 +92,8 @@ public sealed class DashboardFormTests
         await open.Button("Send").ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("mine");
 
+        // A drop is lost if the upload's row goes away under the pointer just then.
+        await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("f: 1 file sent.");
         await open.DropAsync(folder.PathOf("g"));
         await Expect(open.Page.Locator("#batch")).ToHaveValueAsync("g");
         await open.Page.Locator("#batch").FillAsync("other");
