@@ -84,7 +84,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     public int Enqueues { get; private set; }
 
     public ClusterStatus Status { get; set; } = new(
-        new NodeStatus("a1", "10.0.0.1:5001", "10.0.0.1:5000", "voter", "ready", "0.34.0", "avx2", []),
+        new NodeStatus("a1", "10.0.0.1:5001", "10.0.0.1:5000", "voter", "ready", "0.36.0", "avx2", []),
         "10.0.0.3:5000", 7, 4711, 4711, "00", new QueueStatus(1, 5, 6, 20, 1),
         [
             Node("10.0.0.1", "voter", 12, 12.4e6), Node("10.0.0.2", "voter", 16, 11.7e6),
@@ -140,7 +140,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     public async ValueTask DisposeAsync() => await _app.DisposeAsync();
 
     public static MemberStatus Node(string host, string role, int busy, double rate) => new(
-        host, $"{host}:5001", $"{host}:5000", role, true, false, false, "", "0.34.0", "avx2", 4, 16, busy, busy + 2,
+        host, $"{host}:5001", $"{host}:5000", role, true, false, false, "", "0.36.0", "avx2", 4, 16, busy, busy + 2,
         13.7e6, rate, 0, null, null, []);
 
     private void Map(WebApplication app)
