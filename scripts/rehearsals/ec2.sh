@@ -24,7 +24,7 @@ if [ "${1:-}" != inside ]; then
         work=artifacts/ec2/${part[0]/--/sandbox}
         rm -rf "$work"
         if [ "${part[0]}" = upgrade ]; then
-            FROM_BINARY=${FROM_BINARY:-$(bash scripts/publish-earlier.sh $OLDEST_RELEASE)}
+            FROM_BINARY=${FROM_BINARY:-$(bash scripts/publish-earlier.sh "$OLDEST_RELEASE")}
             export FROM_BINARY
         fi
         bash scripts/rehearsals/hosts.sh sandbox "$work" bash scripts/rehearsals/ec2.sh inside "${part[@]}"

@@ -13,39 +13,26 @@ internal sealed class ProtocolGate(
     /// <summary>This is long enough for all nodes to connect to a new leader.</summary>
     private static readonly TimeSpan NegotiationTimeout = TimeSpan.FromSeconds(3);
 
-    /// <exception cref="ProblemException">A voter does not support the feature, or that is not known yet.</exception>
-    public Task RequireAsync(uint feature, CancellationToken token) =>
-        Allows(feature) ? Task.CompletedTask : AwaitNegotiationAsync(feature, token);
-
     /// <summary>Requires every feature that the commands use. Unless a voter is older than this node, it reads none of them.
     /// </summary>
-    public Task RequireAsync(Command[] commands, CancellationToken token)
+    /// <exception cref="ProblemException">A voter does not support a feature, or that is not known yet.</exception>
+    public async Task RequireAsync(Command[] commands, CancellationToken token)
     {
-        if (voters.Supports(LogProtocol.Current))
+        if (voters.Supports(LogProtocol.Current) || Allows(commands))
         {
-            return Task.CompletedTask;
+            return;
         }
 
-        uint required = 0;
-        foreach (Command command in commands)
-        {
-            required = Math.Max(required, LogProtocol.RequiredBy(command));
-        }
-
-        return RequireAsync(required, token);
-    }
-
-    private bool Allows(uint feature) => feature <= LogProtocol.Oldest ? floor.IsReached : voters.Supports(feature);
-
-    private async Task AwaitNegotiationAsync(uint feature, CancellationToken token)
-    {
         await voters.Negotiated.WaitAsync(NegotiationTimeout, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         token.ThrowIfCancellationRequested();
-        if (!Allows(feature))
+        if (!Allows(commands))
         {
             throw new ProblemException(ExplainRefusal());
         }
     }
+
+    private bool Allows(Command[] commands) => commands.Select(LogProtocol.RequiredBy)
+        .All(feature => feature <= LogProtocol.Oldest ? floor.IsReached : voters.Supports(feature));
 
     private Problem ExplainRefusal()
     {

@@ -72,8 +72,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
             {
                 await MistakenBodies.CheckJobLinesAsync(http, options);
                 PipeReader body = await JobLineReader.ReadAsUtf8Async(http.Request, options);
-                var lines = new JobLineReader(
-                    http, body, isDecoded: body != rawBody, enqueuer, fields, lanes, memory, options, time);
+                var lines = new JobLineReader(http, body, isDecoded: body != rawBody, fields, lanes, memory, options, time);
                 await request.EnqueueLinesAsync(lines, memory.Allowance, backpressure, time);
             }
         }
@@ -97,21 +96,8 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     {
         await foreach (NewJob[] chunk in form.ReadChunksAsync())
         {
-            JobLine[] lines = await Task.WhenAll(chunk.Select(RequireSupportAsync));
+            JobLine[] lines = Array.ConvertAll(chunk, job => new JobLine(job));
             await SendAsync(lines, await ToCommandsAsync(lines));
-        }
-
-        async Task<JobLine> RequireSupportAsync(NewJob job)
-        {
-            try
-            {
-                await enqueuer.RequireSupportAsync(job.Settings, http);
-                return new JobLine(job);
-            }
-            catch (ProblemException unsupported)
-            {
-                return new JobLine(Job: default, unsupported.Problem);
-            }
         }
     }
 

@@ -15,7 +15,6 @@ internal sealed class JobLineReader(
     HttpContext http,
     PipeReader body,
     bool isDecoded,
-    Enqueuer enqueuer,
     JobFields fields,
     MessageLanes lanes,
     RequestMemory memory,
@@ -163,7 +162,6 @@ internal sealed class JobLineReader(
             _jobCount++;
             (NewJob job, ReadOnlyMemory<byte>? data) =
                 JsonJobParser.Parse(lines[index].Text, lines[index].Number, fields, part: _jobCount, options.MaxIterations);
-            await enqueuer.RequireSupportAsync(job.Settings, http);
             if (data is not null)
             {
                 var hasher = new BodyHasher(HashFunction.Of(job.Settings.Hash));

@@ -126,7 +126,7 @@ internal static class ResultEndpoints
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
 
             // The gate may wait, so pass it before checking that the client is still there to receive the results.
-            await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
+            await gate.RequireAsync([command], http.RequestAborted);
             http.ThrowIfDisconnected();
             Outcome outcome = await router.SendAsync(command, http);
             switch (call.Handle(outcome))

@@ -16,7 +16,6 @@ namespace JobNode.Api.Enqueuing;
 /// <summary>Submits jobs to the leader once their bodies are hashed.</summary>
 internal sealed class Enqueuer(
     CommandRouter router,
-    ProtocolGate gate,
     Backpressure backpressure,
     CheapChains cheapChains,
     CheapChainChecks checks,
@@ -29,14 +28,9 @@ internal sealed class Enqueuer(
     /// <summary>Reads the fields of a request's query and headers.</summary>
     public JobFields ReadFields(HttpContext http, Places query) => JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
 
-    /// <summary>Throws unless all voters support the job. Just after a start, it may take seconds until that is known.</summary>
-    public Task RequireSupportAsync(JobSettings settings, HttpContext http) =>
-        gate.RequireAsync(HashFunction.Of(settings.Hash).Protocol, http.RequestAborted);
-
     /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
     public async ValueTask<Enqueued> EnqueueAsync(NewJob job, HttpContext http)
     {
-        await RequireSupportAsync(job.Settings, http);
         Command[] commands = await ToCommandsAsync([job], http);
         IReadOnlyList<Outcome> outcomes = await router.SendAsync(commands, http);
         Enqueued enqueued = ToResult(commands[0], outcomes[0], index: 0);
@@ -74,10 +68,7 @@ internal sealed class Enqueuer(
         return results;
     }
 
-    /// <summary>
-    /// Gives the jobs their IDs and keys, finishes the cheap ones, and returns the commands that enqueue them. The caller has
-    /// checked that the voters support the jobs.
-    /// </summary>
+    /// <summary>Gives the jobs their IDs and keys, finishes the cheap ones, and returns the commands for them.</summary>
     public ValueTask<Command[]> ToCommandsAsync(ReadOnlySpan<NewJob> jobs, HttpContext http)
     {
         Span<JobRow> rows = stackalloc JobRow[jobs.Length];

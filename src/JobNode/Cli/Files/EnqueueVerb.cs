@@ -206,9 +206,7 @@ internal sealed class EnqueueVerb(
         await ResultsVerb.PullAsync(parsed, api, _run.Sent.Select(file => file.Job.Id.ToString()), cancellation);
         proofs.WarnOfExpiry(
             _run.Sent.Take(1).Select(file => new ProvedResult($"{file.Job.Id}", "", options.Iterations, options.HasProof)), Batch);
-
-        // Only a run reports this count, and a cluster without runs has no superseded jobs.
-        if (_finished?.Superseded is not null)
+        if (_finished is not null)
         {
             await SupersededResults.PullAsync(parsed, api, Batch, proofs, cancellation);
         }

@@ -139,7 +139,7 @@ internal static class StatusVerbs
         return ([.. jobs.Take(MaxJobs)], pages[^1]);
     }
 
-    /// <summary>Returns no clients if the request fails: it must not delay the status, and older nodes lack the route.</summary>
+    /// <summary>Returns no clients if the request fails, since it must not delay the status.</summary>
     private static async Task<IReadOnlyList<ClientView>> ReadClientsAsync(
         ApiClient api, ClusterStatus status, CancellationToken cancellation)
     {
