@@ -203,9 +203,9 @@ internal sealed class EnqueueVerb(
 
     private async Task PullAsync(CancellationToken cancellation)
     {
-        await ResultsVerb.PullAsync(parsed, api, _run.Sent.Select(file => file.Job.Id.ToString()), cancellation);
-        proofs.WarnOfExpiry(
-            _run.Sent.Take(1).Select(file => new ProvedResult($"{file.Job.Id}", "", options.Iterations, options.HasProof)), Batch);
+        IEnumerable<string> ids = _run.Sent.Select(file => file.Job.Id.ToString());
+        await ResultsVerb.PullAsync(parsed, api, ids, cancellation);
+        proofs.WarnOfExpiry(ids.Take(1).Select(id => new ProvedResult(id, "", options.Iterations, options.HasProof)), Batch);
         if (_finished is not null)
         {
             await SupersededResults.PullAsync(parsed, api, Batch, proofs, cancellation);
