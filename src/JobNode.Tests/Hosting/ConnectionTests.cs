@@ -1,9 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using JobNode.Api;
 using JobNode.Api.Limiting;
-using JobNode.Hosting;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;

@@ -1,5 +1,4 @@
 using System.Net;
-using JobNode.Api;
 using JobNode.Api.Limiting;
 using JobNode.Tests.Support;
 

@@ -1,9 +1,6 @@
-using System.Net;
 using System.Text;
 using Google.Protobuf;
 using JobNode.Api;
-using JobNode.Api.Enqueuing;
-using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -12,7 +9,6 @@ using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Tests.Support;
-using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Raft.Proposing;
 

@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Text;
-using JobNode.Api.Enqueuing;
 using JobNode.Api.Limiting;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;

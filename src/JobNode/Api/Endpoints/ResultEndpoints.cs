@@ -13,7 +13,6 @@ using JobNode.Jobs;
 using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Security;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Mvc;
