@@ -11,8 +11,10 @@ namespace JobNode.Tests.Api.Dashboard;
 [SystemTest(Browser.Program)]
 public sealed class DashboardNodeTests
 {
-    [Fact]
-    public async Task A_node_that_returns_before_its_removal_is_confirmed_stays_a_member_with_its_certificate()
+    [Theory]
+    [InlineData(true, "is back, so it was not removed.")]
+    [InlineData(false, "The leader cannot tell whether")]
+    public async Task A_node_that_returns_before_its_removal_or_is_unknown_to_a_new_leader_stays(bool returns, string answer)
     {
         await using SecureCluster cluster = await SecureCluster.StartAsync(voters: 1, spares: 1);
         SecureCluster.Succeed(await cluster.JoinAsync(1, await cluster.SucceedAsync("invite compute-only")));
@@ -24,14 +26,19 @@ public sealed class DashboardNodeTests
         await cluster.Nodes.StopUntilMissedAsync(1);
         await open.Page.Locator("#nodes li.bad button").ClickAsync();
         await open.Button("Remove").ClickAsync();
-        await cluster.Nodes.StartAsync(1);
+        if (!returns)
+        {
+            await cluster.Nodes.StopAsync(0);
+        }
+
+        await cluster.Nodes.StartAsync(returns ? 1 : 0);
         await Expect(open.Page.Locator("#nodes li.bad")).ToHaveCountAsync(0);
 
         await open.Page.Locator("#confirm-yes").ClickAsync();
 
-        await Expect(open.Dialog).ToContainTextAsync("is back, so it was not removed.");
+        await Expect(open.Dialog).ToContainTextAsync(answer);
         Assert.DoesNotContain("revoked", await cluster.SucceedAsync("events"));
-        await Expect(open.Page.Locator("#nodes li")).ToHaveCountAsync(2);
+        await Expect(open.Page.Locator("#nodes li")).ToHaveCountAsync(returns ? 2 : 1);
     }
 
     [Theory]

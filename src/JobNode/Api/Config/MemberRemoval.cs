@@ -61,6 +61,14 @@ internal sealed class MemberRemoval(
         }
 
         EnrolledNode[] enrolled = found?.Certificates ?? [];
+        if (ifUnreachable && node is null && Array.Exists(enrolled, known => !known.IsRevoked))
+        {
+            // A new leader knows a worker only once that has called it.
+            return Problems.MembershipRefused(
+                $"The leader cannot tell whether {id} is running, so it was not removed. If it is gone for good, run "
+                + $"'jobnode members remove {found!.Id}'.");
+        }
+
         if (node is { IsUnreachable: false } && (enrolled.Length == 0 || !MayCutOff(node)))
         {
             // The suggested command names the node's ID as well as its address. From another machine, that address may lead to a
