@@ -69,6 +69,25 @@ public sealed class StatusChangeDetectorTests
     }
 
     [Fact]
+    public void A_node_that_has_started_during_an_outage_takes_only_later_workers_for_new()
+    {
+        var changes = new StatusChangeDetector();
+        ClusterStatus stopped = StatusOf(Node("a"), Unreachable("b"), Unreachable("c")) with { Leader = null };
+        MemberStatus[] voters = [Node("a", "leader"), Node("b"), Node("c")];
+        IEnumerable<ClusterStatus> seen =
+        [
+            .. Enumerable.Repeat(stopped, 20),
+            .. Enumerable.Repeat(StatusOf(voters), 2),
+            .. Enumerable.Repeat(StatusOf([.. voters, Node("d", "worker")]), 5),
+            .. Enumerable.Repeat(StatusOf([.. voters, Node("d", "worker"), Node("e", "worker")]), 5),
+        ];
+        Assert.Equal(
+            ["e has joined"],
+            seen.SelectMany(status => changes.Detect(status, default)).Select(found => found.Text)
+                .Where(text => text.EndsWith("has joined", StringComparison.Ordinal)));
+    }
+
+    [Fact]
     public void A_node_that_loses_its_leader_right_after_startup_reports_that_jobs_are_rejected()
     {
         var changes = new StatusChangeDetector();

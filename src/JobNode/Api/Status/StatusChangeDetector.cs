@@ -9,9 +9,14 @@ internal sealed class StatusChangeDetector
     /// <summary>A change must persist for this many samples, since a new leader needs a moment to hear from every node.</summary>
     private const int DebounceSamples = 3;
 
+    /// <summary>A node that starts during an outage learns of the workers within this many samples with a leader.</summary>
+    private const int OutageBaselineSamples = 5;
+
     /// <summary>The known nodes, by cluster address.</summary>
     private readonly Dictionary<string, TrackedNode> _nodes = [];
 
+    /// <summary>While this is positive, a node that appears has not just joined.</summary>
+    private int _baselineSamples;
     private string? _leader;
 
     /// <summary>Whether the last reported event was a rejection of new jobs; null until one is reported.</summary>
@@ -32,12 +37,19 @@ internal sealed class StatusChangeDetector
         // During an election, no node has a reliable view of the others.
         if (status.Leader is not null || status.Verdict.Health == ClusterHealth.Down)
         {
-            foreach ((EventKind kind, MemberStatus node, string text) in CompareNodes(status.Nodes))
+            if (_nodes.Count == 0)
+            {
+                _baselineSamples = status.Leader is null ? OutageBaselineSamples : 1;
+            }
+
+            foreach ((EventKind kind, MemberStatus node, string text) in CompareNodes(status.Nodes, _baselineSamples > 0))
             {
                 // The topic has the address, because after a restart no node knows the ID of an unreachable peer.
                 string topic = kind == EventKind.Voter ? $"vote of {node.Address}" : node.Address;
                 events.Add(new(kind, now, node.Id, text, topic));
             }
+
+            _baselineSamples -= _baselineSamples > 0 && status.Leader is not null ? 1 : 0;
         }
 
         if (status.Nodes.FirstOrDefault(node => node.IsLeader) is { ApiAddress: not null } leader
@@ -62,9 +74,9 @@ internal sealed class StatusChangeDetector
         return events;
     }
 
-    private IEnumerable<(EventKind Kind, MemberStatus Node, string Text)> CompareNodes(IReadOnlyList<MemberStatus> nodes)
+    private IEnumerable<(EventKind Kind, MemberStatus Node, string Text)> CompareNodes(
+        IReadOnlyList<MemberStatus> nodes, bool isBaseline)
     {
-        bool isFirst = _nodes.Count == 0;
         foreach (TrackedNode tracked in _nodes.Values)
         {
             tracked.Current = null;
@@ -74,8 +86,8 @@ internal sealed class StatusChangeDetector
         {
             if (!_nodes.TryGetValue(node.Address, out TrackedNode? tracked))
             {
-                // The nodes of the first sample have not just joined, but one that is down is still reported.
-                MemberStatus? reported = isFirst ? node with { Alive = true } : null;
+                // The nodes of the baseline have not just joined, but one that is down is still reported.
+                MemberStatus? reported = isBaseline ? node with { Alive = true } : null;
                 tracked = TakeMoved(node, nodes) ?? new TrackedNode { Reported = reported };
                 _nodes[node.Address] = tracked;
             }
