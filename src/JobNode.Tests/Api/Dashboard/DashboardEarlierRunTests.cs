@@ -61,7 +61,7 @@ public sealed class DashboardEarlierRunTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Every_run_of_the_named_batch_is_listed_and_any_with_other_settings_brings_the_warning()
+    public async Task Every_run_of_the_named_batch_is_listed_and_other_settings_warn_unless_the_folder_has_these()
     {
         await EarlierRunTests.SendAsync(_cluster, "/data/mine", "./kept", "iterations=2000");
         await DropAsync();
@@ -75,9 +75,11 @@ public sealed class DashboardEarlierRunTests : IAsyncLifetime
 
         await Expect(Listed).ToContainTextAsync(["mine: 7 iterations", "Another source: 2,000 iterations"]);
         await Expect(Note).ToContainTextAsync(Differs);
+        await Expect(Iterations).ToHaveValueAsync("2k");
+        await Iterations.FillAsync("7");
+        await Expect(Note).ToContainTextAsync(Keeps);
         await _open.Page.Locator("#replace").CheckAsync();
         await Expect(Note).ToBeHiddenAsync();
-        await Expect(Iterations).ToHaveValueAsync("2k");
         _open.AssertNoErrors();
     }
 
@@ -105,9 +107,33 @@ public sealed class DashboardEarlierRunTests : IAsyncLifetime
         await _open.Button("Send").ClickAsync();
         await (await lookup).AbortAsync();
 
-        await Expect(Note).ToHaveTextAsync("The batch may have a run with other settings. The node is unreachable.");
+        await Expect(Note).ToContainTextAsync("The batch may have a run with other settings.");
         await Expect(_open.Page.Locator("#send-error")).ToContainTextAsync("Not sent yet.");
         await SendAsync("2 files sent.");
+    }
+
+    [Fact]
+    public async Task Send_does_not_wait_for_a_node_that_has_frozen_since_it_answered()
+    {
+        await EarlierRunTests.SendAsync(_cluster, "mine", "mine/kept", "iterations=1000");
+        await DropAsync();
+        await Expect(Note).ToContainTextAsync(Keeps);
+        await _open.Page.RouteAsync(url => url.Contains(Lookup), _ => { });
+
+        await SendAsync("2 files sent.");
+    }
+
+    [Fact]
+    public async Task A_dismissed_run_that_has_reached_no_node_is_forgotten()
+    {
+        await FailAsync("/senders");
+        await DropAsync();
+        await _open.Button("Send").ClickAsync();
+        await _open.Button("Stop sending mine").ClickAsync();
+
+        await _open.Button("Dismiss: mine").ClickAsync();
+
+        Assert.DoesNotContain("jobnode-runs", await _open.Page.EvaluateAsync<string>("() => Object.keys(localStorage).join()"));
     }
 
     [Fact]
@@ -135,6 +161,7 @@ public sealed class DashboardEarlierRunTests : IAsyncLifetime
         await DropAsync();
         await Expect(Listed).ToContainTextAsync("Interrupted, in batch other: 2k iterations");
         await Expect(_open.Page.Locator("#batch")).ToHaveValueAsync("mine");
+        await Expect(Note).Not.ToContainTextAsync(Differs);
         await _open.Button("Use these settings").ClickAsync();
         await Expect(_open.Page.Locator("#estimate")).ToContainTextAsync("of 2,000 iterations");
         await Expect(Note).ToContainTextAsync(Keeps);

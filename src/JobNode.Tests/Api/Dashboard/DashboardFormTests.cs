@@ -153,6 +153,7 @@ public sealed class DashboardFormTests
         await open.Button("Send").ClickAsync();
         IRoute first = await held;
         await Expect(open.Button("Sending …")).ToBeVisibleAsync();
+        await Expect(open.Page.Locator("#settings")).ToHaveAttributeAsync("inert", "");
         await first.FulfillAsync(new() { Status = 403, Body = """{"detail":"This is not allowed."}""" });
 
         await Expect(open.Dialog).ToContainTextAsync("This is not allowed.");

@@ -17,6 +17,7 @@ import { rememberRun } from "./earlier.js";
 
 const dialog = byId("confirm-dialog", HTMLDialogElement), confirmButton = byId("confirm-yes", HTMLButtonElement);
 const priority = byId("new-priority", HTMLInputElement), others = byId("confirm-others", HTMLInputElement);
+const olderLeader = "The leader runs an older version, which cannot do this for the page. Upgrade it, or use the command line.";
 let generation = 0; // identifies the current dialog and dry run, so that stale responses are ignored
 /** @type {unknown} */
 let currentAct;
@@ -53,7 +54,7 @@ const open = (title, button, act) => {
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       if (!isShown()) return toast(`${button}: ${error.message}`);
-      setMessage(byId("confirm-error"), error.message);
+      setMessage(byId("confirm-error"), error.isFromOlderNode ? olderLeader : error.message);
       confirmButton.disabled = false;
       confirmButton.focus();
     }

@@ -139,7 +139,7 @@ const show = () => {
   for (const part of ["figures", "jobs", "batches", "batch-card", "my-work", "job"]) {
     byId(part).classList.toggle("stale", isStale());
   }
-  byId("nodes").classList.toggle("stale", isUnreachable());
+  byId("nodes").classList.toggle("stale", isUnreachable() || isSlow());
   setText(byId("node"), ownName());
   showFigures(rate);
   sample(rate);

@@ -7,6 +7,7 @@ import { defaultHash, hashNames, hashTitleOf } from "./functions.js";
 import { ApiError, caller, request } from "./api.js";
 import { isShortened, sumLine } from "./names.js";
 import { maxPageSize, readJobs } from "./paging.js";
+import { route } from "./route.js";
 import { describeSenders, howToFinish } from "./senders.js";
 
 /**
@@ -295,7 +296,7 @@ const showOutcome = ({ message, command, warnings = [], hashes = [] }) => {
  */
 export const saveBatch = async (batch, format, onProgress) => {
   const outcome = await saveList(batch, format, onProgress);
-  if (format === "sums") showCommand(byId("batch-check"), outcome.command);
+  if (format === "sums" && route().batch === batch.batch) showCommand(byId("batch-check"), outcome.command);
   if (!outcome.warnings?.length) return toast(outcome.message);
   openResults(batch);
   showOutcome(outcome);

@@ -1,10 +1,10 @@
 // The form for new jobs. The node reads the iteration count, so that one rule applies everywhere, and estimates the time.
 import { ApiError, caller, exchange, isAnonymous } from "./api.js";
 import { onChosen } from "./choose.js";
-import { byId, el, formatTime, iterationsOf, newKey, plural, reconcile, setMessage, setText } from "./common.js";
+import { byId, delay, el, formatTime, iterationsOf, newKey, plural, reconcile, setMessage, setText } from "./common.js";
 import { describeRun, fetchRuns, fieldsOf, findInterrupted, interruptedRuns, isSame } from "./earlier.js";
 import { about, isStale } from "./estimate.js";
-import { escapePath, sortByBytes, sourceOf } from "./names.js";
+import { escapePath, shorten, sortByBytes, sourceOf } from "./names.js";
 import { navigate } from "./route.js";
 import { isInFolder } from "./run.js";
 import { readToken } from "./token.js";
@@ -20,7 +20,7 @@ import { bytes, totalOf, upload } from "./upload.js";
 
 /** localStorage key, set once this browser has sent a job. The page then opens on "My work". */
 const hasSentKey = "jobnode-sends";
-const estimateTimeoutMs = 5000, typingDelayMs = 300, retryDelayMs = 2000;
+const estimateTimeoutMs = 5000, lookupWaitMs = 10000, typingDelayMs = 300, retryDelayMs = 2000;
 const sampleText = "Hello, jobnode", sampleName = `“${sampleText}”`, textName = "Text typed at ";
 const longSeconds = 3600; // work that takes longer gets a warning
 
@@ -45,18 +45,20 @@ let draft = ""; // the text that the sample has taken the place of
 let generation = 0, typing = 0, lookupTimer = 0;
 /** The node's answer about the present settings; null until it has one. @type {Estimate | null} */
 let answer = null;
-/** What the cluster says about the named batch. @type {{ runs: EarlierRun[], error?: string, pending?: Promise<void> }} */
-let lookup = { runs: [] };
+/** What the cluster says about the named batch. @type {{ runs?: EarlierRun[], error?: string, pending?: Promise<void> }} */
+let lookup = {};
 /** Identifies the press of Send that is being handled. A change of the form ends it. @type {object | null} */
 let attempt = null;
 /** A text whose job may exist, although the answer was an error. Its next attempt needs the same key. */
 let unsent = { request: "", items: /** @type {Item[]} */ ([]) };
 
-/** @param {typeof attempt} value */
-const setAttempt = value => {
+/** @param {typeof attempt} value @param {boolean} [isSending] a change could then no longer reach the job */
+const setAttempt = (value, isSending = false) => {
   attempt = value;
   byId("send-yes").ariaBusy = value ? "true" : null;
-  setText(byId("send-yes"), value ? "Sending …" : "Send");
+  setText(byId("send-yes"), isSending ? "Sending …" : value ? "Checking …" : "Send");
+  if (isSending) byId("send-yes").focus();
+  for (const part of [byId("send-choice"), byId("settings"), proof, replace]) part.inert = isSending;
 };
 
 /** @returns {Fields} */
@@ -80,19 +82,22 @@ const noteOf = runs => {
   const advice = "“Replace” takes all your other jobs off the batch's list, even those of other folders.";
   const replaces = batch.value && chosen.some(isInFolder) ? "A folder replaces an earlier one with its name and settings." : "";
   if (!source || replace.checked) return {};
+  if (runs.some(run => run.source && matchesForm(run))) {
+    return { text: `Unchanged files keep their jobs, unless those were cancelled or have expired. ${replaces}` };
+  }
   if (!runs.every(matchesForm)) {
     return { text: `An earlier run has other settings, so its files may get a second job. ${advice}`, isWarning: true };
   }
   if (lookup.error) return { text: `The batch may have a run with other settings. ${lookup.error}`, isWarning: true };
-  if (runs.some(run => !run.source)) return { text: `Another source's jobs stay, even if they are of these files. ${advice}` };
-  if (runs.length === 0) return { text: replaces };
-  return { text: `Unchanged files keep their jobs, unless those were cancelled or have expired. ${replaces}` };
+  return { text: runs.length > 0 ? `Another source's jobs stay, even if they are of these files. ${advice}` : replaces };
 };
 
 const showRuns = () => {
   const interrupted = interruptedRuns(source);
-  const listed = lookup.runs.filter(run => !run.source || !interrupted.some(other => isSame(other.fields, run.fields)));
-  const runs = [...interrupted, ...listed], { text = "", isWarning = false } = noteOf(runs);
+  const listed = (lookup.runs ?? [])
+    .filter(run => !run.source || !interrupted.some(other => isSame(other.fields, run.fields)));
+  const runs = [...listed, ...interrupted];
+  const { text = "", isWarning = false } = noteOf(runs.filter(run => run.fields.batch === readFields().batch));
   reconcile(byId("earlier-runs"), runs, run => JSON.stringify(run), run => el("li", {}, el("span", {}, describeRun(run)),
     el("button", { type: "button", onclick: () => useSettings(run) }, "Use these settings")));
   setText(note, text);
@@ -120,7 +125,7 @@ const lookUp = () => {
       current.error = undefined;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      current.error = error.message;
+      if (!current.runs) current.error = error.message;
       if (error.isTransient && lookup === current) lookupTimer = setTimeout(lookUp, retryDelayMs);
     }
     current.pending = undefined;
@@ -131,8 +136,17 @@ const lookUp = () => {
   return current.pending;
 };
 
+/** Another tab may have sent these files since the last lookup. One that has failed is not awaited again. */
+const awaitLookup = async () => {
+  const current = lookup;
+  if (current.error) return;
+  await Promise.race([lookUp(), delay(lookupWaitMs)]);
+  if (current.pending && !current.runs) current.error = "The node is slow to respond.";
+  showRuns();
+};
+
 const startLookup = (delayMs = 0) => {
-  lookup = { runs: [] };
+  lookup = {};
   clearTimeout(lookupTimer);
   lookupTimer = setTimeout(lookUp, delayMs);
 };
@@ -239,8 +253,11 @@ onChosen((items, folder, resumedBatch) => {
     source = sourceOfFiles(chosen);
     batch.value ||= resumedBatch ?? folder;
   }
-  // The browser does not tell the folder of a file that is chosen alone.
-  if (again?.name?.endsWith(`/${escapePath(chosen[0].path)}`)) chosen[0].name = again.name;
+  // The browser does not tell the folder of files that are chosen without it.
+  const name = again?.name ?? "", directory = name.slice(0, name.lastIndexOf("/") + 1);
+  if (directory && chosen.some(item => directory + escapePath(item.path) === name)) {
+    for (const item of chosen) item.name = shorten(directory + escapePath(item.path));
+  }
   const resumed = resumedBatch && findInterrupted(source, resumedBatch);
   if (resumed) useSettings(resumed);
   const roots = rootsOf(chosen);
@@ -300,6 +317,7 @@ const sendText = async text => {
   const path = text === sampleText ? sampleName : textName + formatTime(Date.now());
   if (unsent.request !== request) unsent = { request, items: [{ path, body: new Blob([text]), key: newKey() }] };
   const { items } = unsent, [item] = items;
+  setAttempt(own, true);
   /** @param {string} error */
   const showError = error => { if (attempt === own) setMessage(byId("send-error"), item.problem ?? error); };
   const { isComplete, row } = await upload(items, fields, sourceOf([item.path]), replace.checked, showError);
@@ -328,11 +346,10 @@ form.onsubmit = async event => {
   if (chosen.length === 0 && text === "") return holdBack("Choose a folder or files, or enter some text.");
   if (replace.checked && !readFields().batch) return holdBack("Name the batch whose list these jobs should replace.", batch);
 
-  // Another tab may have sent these files since the last lookup. One that has failed is not awaited again.
   const own = {}, seen = note.textContent;
   setText(byId("send-error"), "");
   setAttempt(own);
-  const [isValid] = await Promise.all([estimate(), !lookup.error && lookUp()]);
+  const [isValid] = await Promise.all([estimate(), awaitLookup()]);
   if (attempt !== own) return;
   if (!isValid) return holdBack("", iterations);
   const hasNewWarning = note.className === "wait" && note.textContent !== seen;

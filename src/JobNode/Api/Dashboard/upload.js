@@ -135,7 +135,12 @@ export const upload = async (items, fields, source, replaces, showError) => {
   if (isResumable && run.isInvalid) rememberRun(source, fields.batch, earlier);
   if (isResumable && isComplete) rememberRun(source, fields.batch);
   const outcome = `${run.isStopped ? "Stopped: " : ""}${outcomeOf(items)}`;
-  const dismiss = el("button", { type: "button", ariaLabel: `Dismiss: ${source}`, onclick: () => row.remove() }, "Dismiss");
+  const dismiss = el("button", { type: "button", ariaLabel: `Dismiss: ${source}` }, "Dismiss");
+  dismiss.onclick = () => {
+    row.remove();
+    const hasBegun = run.start.run || items.some(item => item.outcome);
+    if (isResumable && !hasBegun) rememberRun(source, fields.batch, earlier);
+  };
   const again = el("button", { type: "button", onclick: () => upload(items, fields, source, replaces) }, "Try again");
   bar.remove();
   setText(label, outcome);
