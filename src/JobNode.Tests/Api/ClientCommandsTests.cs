@@ -12,6 +12,18 @@ namespace JobNode.Tests.Api;
 public sealed class ClientCommandsTests
 {
     [Fact]
+    public async Task A_node_that_knows_no_cluster_refuses_a_bulk_request_as_a_whole()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync(0);
+
+        HttpResponseMessage response = await cluster.Http.PostAsync(
+            cluster.Api(0, "/jobs?iterations=3"), new StringContent("""{"text":"x"}"""));
+
+        Assert.Equal(StatusCodes.Status503ServiceUnavailable, (int)response.StatusCode);
+    }
+
+    [Fact]
     public async Task Commands_are_sent_only_if_the_voters_support_them_all()
     {
         await using var cluster = new ClusterUnderTest(1);

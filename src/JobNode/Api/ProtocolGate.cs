@@ -15,24 +15,26 @@ internal sealed class ProtocolGate(
 
     /// <summary>Requires every feature that the commands use. Unless a voter is older than this node, it reads none of them.
     /// </summary>
-    /// <exception cref="ProblemException">A voter does not support a feature, or that is not known yet.</exception>
-    public async Task RequireAsync(Command[] commands, CancellationToken token)
+    public Task RequireAsync(Command[] commands, CancellationToken token) =>
+        voters.Supports(LogProtocol.Current) ? Task.CompletedTask : RequireAsync(commands.Max(LogProtocol.RequiredBy), token);
+
+    /// <exception cref="ProblemException">A voter does not support the feature, or that is not known yet.</exception>
+    public async Task RequireAsync(uint feature, CancellationToken token)
     {
-        if (voters.Supports(LogProtocol.Current) || Allows(commands))
+        if (Allows(feature))
         {
             return;
         }
 
         await voters.Negotiated.WaitAsync(NegotiationTimeout, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         token.ThrowIfCancellationRequested();
-        if (!Allows(commands))
+        if (!Allows(feature))
         {
             throw new ProblemException(ExplainRefusal());
         }
     }
 
-    private bool Allows(Command[] commands) => commands.Select(LogProtocol.RequiredBy)
-        .All(feature => feature <= LogProtocol.Oldest ? floor.IsReached : voters.Supports(feature));
+    private bool Allows(uint feature) => feature <= LogProtocol.Oldest ? floor.IsReached : voters.Supports(feature);
 
     private Problem ExplainRefusal()
     {

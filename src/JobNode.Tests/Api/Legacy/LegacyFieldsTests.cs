@@ -84,6 +84,6 @@ public sealed class LegacyFieldsTests : IDisposable
     {
         var http = new DefaultHttpContext();
         (http.Request.QueryString, http.Request.Headers[ApiHeaders.IdempotencyKey]) = (new QueryString("?iterations=3"), "put-0");
-        return cluster.Get<Enqueuer>(node).ReadFields(http, Places.Query).ToJob(maxIterations: 3);
+        return (await cluster.Get<Enqueuer>(node).ReadFieldsAsync(http, Places.Query)).ToJob(maxIterations: 3);
     }
 }

@@ -56,7 +56,7 @@ internal sealed class BulkEnqueueEndpoint(HttpContext http, Enqueuer enqueuer, J
     {
         NodeOptions options = settings.Current;
         await backpressure.CheckAsync(http.RequestAborted);
-        JobFields fields = enqueuer.ReadFields(http, Places.BulkQuery);
+        JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.BulkQuery);
         PipeReader rawBody = http.Request.BodyReader;
         var memory = RequestMemory.Of(http);
         await http.Request.DecodeBodyAsync(options);

@@ -101,7 +101,7 @@ internal static class JobEndpoints
         [FromServices] EffectiveSettings settings)
     {
         NodeOptions options = settings.Current;
-        JobFields fields = enqueuer.ReadFields(http, Places.Query);
+        JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.Query);
         bool mayBeForm = http.Request.IsMultipart() || http.Request.IsUrlEncoded();
 
         // An invalid query is refused before the body is read, unless a form may still supply the iterations.

@@ -16,6 +16,7 @@ namespace JobNode.Api.Enqueuing;
 /// <summary>Submits jobs to the leader once their bodies are hashed.</summary>
 internal sealed class Enqueuer(
     CommandRouter router,
+    ProtocolGate gate,
     Backpressure backpressure,
     CheapChains cheapChains,
     CheapChainChecks checks,
@@ -26,7 +27,13 @@ internal sealed class Enqueuer(
     TimeProvider time)
 {
     /// <summary>Reads the fields of a request's query and headers.</summary>
-    public JobFields ReadFields(HttpContext http, Places query) => JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
+    public async ValueTask<JobFields> ReadFieldsAsync(HttpContext http, Places query)
+    {
+        // A node that knows no cluster yet must refuse the whole request before its body, rather than each job.
+        var fields = JobFields.Of(http.Request, query, legacy.MayHaveOldKeys);
+        await gate.RequireAsync(LogProtocol.Oldest, http.RequestAborted);
+        return fields;
+    }
 
     /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
     public async ValueTask<Enqueued> EnqueueAsync(NewJob job, HttpContext http)
