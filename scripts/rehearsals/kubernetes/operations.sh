@@ -43,7 +43,7 @@ test_old_release() {
     connect "$name-tls"
     add_results 3 3
     refused "cluster to $oldest first" helm upgrade queue "$chart" --reset-then-reuse-values --set image.tag=
-    step "the Secret of the 0.14 chart and the voters of 0.34 are refused"
+    step "the Secret of the 0.14 chart and older voters are refused"
 
     quietly helm upgrade queue "$work/old/$chart" --reset-then-reuse-values --wait --set image.tag=
     until_true has_nodes 3 1

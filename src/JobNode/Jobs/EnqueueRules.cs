@@ -267,6 +267,7 @@ internal sealed class EnqueueRules(JobTables tables, int maxJobs, Action<JobEven
 
     private Outcome? FindRefusal(Job command, UInt128 batch)
     {
+        // Nodes of 0.35 know this refusal only in this form.
         if (!tables.SecretBatches.Admits(batch, command.IsSecret))
         {
             return new Outcome { Code = Code.KeyReused, MixesSecretJobs = true };

@@ -18,7 +18,7 @@ internal sealed class DowngradeGuard(DataDirectory directory, VoterSet voters, P
 
     public bool IsMarkerDue => Needed > directory.NeededVersion;
 
-    /// <summary>A snapshot names the floor, so it waits until the cluster has left the older versions for good.</summary>
+    /// <summary>A snapshot names a version, so it waits until the cluster has left the older versions for good.</summary>
     public bool MaySnapshot => floor?.IsReached != false;
 
     /// <summary>

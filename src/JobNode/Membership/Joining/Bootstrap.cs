@@ -161,12 +161,6 @@ internal sealed class Bootstrap(
 
         foreach (GreetReply other in peers)
         {
-            if (other.VoterName != VoterName.Of(other.Node).ToString())
-            {
-                return $"{other.Address} runs an older version of jobnode. Install the same version on all nodes of a new "
-                    + "cluster.";
-            }
-
             if (other.Voters.Count > 0 && other.NotReadyReason.Length > 0)
             {
                 // That peer remembers the voters of an earlier cluster, so it will never bootstrap a new one. Pass on its reason.
