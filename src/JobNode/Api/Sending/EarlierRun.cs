@@ -35,22 +35,40 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
     /// </summary>
     private static async Task<JsonResponse> ListAsync(HttpContext http, string? batch, string? source, ReplicatedJobs jobs)
     {
-        var search = new Search(
-            StoredKeys.OfBatch(Query.RequireBatch(batch)),
-            Caller.Of(http).Name,
-            StoredKeys.OfSource(Query.ParseSource(source ?? "")));
+        UInt128 batchKey = StoredKeys.OfBatch(Query.RequireBatch(batch));
+        ulong sourceKey = StoredKeys.OfSource(Query.ParseSource(source ?? ""));
+        string client = Caller.Of(http).Name;
+
+        // The jobs without a run count as run 0.
+        Dictionary<ulong, EarlierRun> byNumber = [];
         for (PageCursor? next = default(PageCursor); next is { } from;)
         {
             await http.YieldLockAsync(isFirst: from == default);
-            next = jobs.Read(tables => search.ReadPage(tables, from));
+            next = jobs.Read(tables => ReadPage(tables, from));
         }
 
-        List<EarlierRun> runs = [.. search.Found
-            .OrderByDescending(found => (found.Value.IsSameSource, found.Key))
-            .Select(found => found.Value)
-            .Distinct()
-            .Take(MaxListed)];
-        return new JsonResponse(new RunLookup(runs));
+        IEnumerable<EarlierRun> runs =
+            byNumber.OrderByDescending(run => (run.Value.IsSameSource, run.Key)).Select(run => run.Value);
+        return new JsonResponse(new RunLookup([.. runs.Distinct().Take(MaxListed)]));
+
+        PageCursor? ReadPage(JobTables tables, PageCursor from)
+        {
+            var filter = new JobFilter(Batches: [batchKey], Clients: tables.Clients.NumbersOf(client), IsSuperseded: false);
+            (List<JobRecord> page, PageCursor? next) = new JobPages(tables, filter).Read(Limits.MaxJobsPerCommand, from);
+            foreach (JobRecord job in page.Where(job => job.State != JobState.Cancelled))
+            {
+                RunSlot slot = tables.Labels.RunOf(job.Id);
+                Run run = slot.Exists ? tables.Runs[slot] : default;
+                if (!byNumber.ContainsKey(run.Number))
+                {
+                    int priority = FirstPriorityOf(job, run.SettingsHash);
+                    string hash = HashFunction.NameOf(job.Function);
+                    byNumber[run.Number] = new($"{job.Iterations}", hash, priority, job.HasProof, run.SourceKey == sourceKey);
+                }
+            }
+
+            return next;
+        }
     }
 
     /// <summary>A run keeps only a hash of its settings, but there are few priorities to try.</summary>
@@ -58,29 +76,4 @@ internal sealed record EarlierRun(string Iterations, string Hash, int Priority, 
         .FirstOrDefault(priority => Run.HashSettings(job with { Priority = priority }) == settingsHash, job.Priority);
 
     internal sealed record RunLookup(IReadOnlyList<EarlierRun> Runs);
-
-    private sealed class Search(UInt128 batch, string client, ulong source)
-    {
-        /// <summary>The runs by number. The jobs without a run count as run 0.</summary>
-        public Dictionary<ulong, EarlierRun> Found { get; } = [];
-
-        public PageCursor? ReadPage(JobTables tables, PageCursor from)
-        {
-            var filter = new JobFilter(Batches: [batch], Clients: tables.Clients.NumbersOf(client), IsSuperseded: false);
-            (List<JobRecord> page, PageCursor? next) = new JobPages(tables, filter).Read(Limits.MaxJobsPerCommand, from);
-            foreach (JobRecord job in page.Where(job => job.State != JobState.Cancelled))
-            {
-                RunSlot slot = tables.Labels.RunOf(job.Id);
-                Run run = slot.Exists ? tables.Runs[slot] : default;
-                if (!Found.ContainsKey(run.Number))
-                {
-                    int priority = FirstPriorityOf(job, run.SettingsHash);
-                    string hash = HashFunction.NameOf(job.Function);
-                    Found[run.Number] = new($"{job.Iterations}", hash, priority, job.HasProof, run.SourceKey == source);
-                }
-            }
-
-            return next;
-        }
-    }
 }
