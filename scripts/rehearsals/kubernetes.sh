@@ -138,7 +138,8 @@ test_install() {
     refused schema helm install queue $chart --set voters.replicas=2
     refused 'unset workers.gpu' helm template queue $chart --set workers.gpu=auto \
         --set serviceMonitor.enabled=true,workers.autoscaling.enabled=true,workers.autoscaling.prometheusUrl=http://p
-    helm template queue $chart --set workers.gpu=auto | grep -c JOBNODE_GPU | grep -qx 1 || fail "only workers must get workers.gpu"
+    helm template queue $chart --set workers.gpu=auto | grep -c JOBNODE_GPU | grep -qx 1 ||
+        fail "only workers must get workers.gpu"
     # Without the delay for DNS caches, only the readiness probe protects the rolling upgrade.
     quietly helm install queue $chart --wait --set voters.dnsTtlSeconds=0
     connect $name-tls
