@@ -51,7 +51,7 @@ public sealed class DeviceEtaTests
         var cluster = new PacedCluster();
         cluster.Enqueue(jobs, seconds, hash: HashFunction.Baseline.Kind);
         var state = new DispatcherSnapshot(runners, new Dictionary<JobId, StartedJob>());
-        var backlog = new Backlog(state.LongJobs) { Recheck = recheck, Lanes = runners.Sum(runner => runner.Lanes) };
+        var backlog = new Backlog(state.LongJobs) { Recheck = recheck, WideLanes = runners.Sum(runner => runner.Lanes) };
         while (backlog.Read(cluster.Tables))
         {
         }

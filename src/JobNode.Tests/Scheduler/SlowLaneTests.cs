@@ -1,6 +1,7 @@
 using JobNode.Hashing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
+using JobNode.Scheduler.Eta;
 using JobNode.Scheduler.Runners;
 using JobNode.Tests.Support;
 
@@ -136,6 +137,15 @@ public sealed class SlowLaneTests
         _cluster.Enqueue(20, Endless / 2, "b");
         _cluster.Run(2);
         Assert.Equal((40, 0), (avoiding.JobCount, avoiding.Jobs.Count(job => job.IsRechecked)));
+    }
+
+    [Fact]
+    public void Only_slow_lanes_make_the_estimate_finer()
+    {
+        _cluster.Join(1, FastLanes);
+        _cluster.Join(1, lanesPerCore: 1000, speed: Slow);
+        _cluster.Run(1);
+        Assert.Equal(1000, DispatcherSnapshot.Of(_cluster.Dispatcher).WideLanes);
     }
 
     [Fact]

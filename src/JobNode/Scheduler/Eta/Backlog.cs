@@ -36,8 +36,10 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
 
     public RecheckRule Recheck { get; init; } = RecheckRule.Never;
 
-    /// <summary>The lanes of the cluster.</summary>
-    public long Lanes { get; init; }
+    /// <summary>
+    /// See <see cref="DispatcherSnapshot.WideLanes"/>. Groups for all lanes would double the leader's CPU time in a large fleet.
+    /// </summary>
+    public long WideLanes { get; init; }
 
     /// <summary>The groups are valid only after <see cref="Read"/> has returned false.</summary>
     public IReadOnlyCollection<JobGroup> Groups => field ??= [.. _groups.Values.SelectMany(groups => groups)];
@@ -125,11 +127,11 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
 
     /// <summary>
     /// Short jobs of mixed sizes share a group, because they run in size order. A group of long jobs occupies a single lane, so
-    /// these are merged only if their queue is long, and each lane still gets several groups.
+    /// these are merged only if their queue is long, and each wide lane still gets several groups.
     /// </summary>
     private bool HasRoom(JobGroup group, int queued) => group.IsShort
         ? group.Run.Jobs < _jobsPerGroup
-        : group.Jobs < Math.Min(_jobsPerGroup, 1 + ((long)queued * _queues.Count / (4 * Math.Max(MaxGroups, Lanes))));
+        : group.Jobs < Math.Min(_jobsPerGroup, 1 + ((long)queued * _queues.Count / (4 * Math.Max(MaxGroups, WideLanes))));
 
     private void Add(JobTables tables, in JobRecord job, int queued)
     {

@@ -15,6 +15,9 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
 
     public RecheckRule Recheck { get; private init; } = RecheckRule.Never;
 
+    /// <summary>The lanes that are slow, or belong to devices.</summary>
+    public long WideLanes { get; private init; }
+
     public static DispatcherSnapshot Of(Dispatcher dispatcher)
     {
         RunnerState[] runners = [.. dispatcher.Runners.Where(runner => runner.AcceptsJobs)];
@@ -27,6 +30,7 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
         {
             Narrowings = narrowings.Values,
             Recheck = dispatcher.Jobs.Recheck,
+            WideLanes = runners.Where(runner => runner.IsSlow || runner.WorksInTurns).Sum(runner => runner.Member.Lanes),
         };
 
         double MeanLaneRateOf(HashFunction function)

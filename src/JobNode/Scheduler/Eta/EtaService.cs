@@ -79,7 +79,7 @@ internal sealed partial class EtaService(
         EtaSnapshot? last = scheduler.Eta;
         TimeSpan now = Now;
         ulong finished = jobs.Read(tables => tables.Queues.Completed.Next);
-        var backlog = new Backlog(state.LongJobs) { Recheck = state.Recheck, Lanes = state.Nodes.Sum(node => node.Lanes) };
+        var backlog = new Backlog(state.LongJobs) { Recheck = state.Recheck, WideLanes = state.WideLanes };
         while (Measure(() => jobs.Read(backlog.Read)))
         {
             await Task.Delay(YieldDelay, time, leading);
